@@ -79,11 +79,26 @@ bucket:
     # It takes the backup of the cluster with this id, if several share the bucket.
     cluster: ""
 
-# This pod runs `seam metrics` and your commands. The chart's Jobs take these values too.
+# This pod runs `seam metrics` and your commands. The chart's hooks take these values too.
 seam:
   resources:
     requests: { cpu: 10m, memory: 64Mi }
     limits: { memory: 512Mi }
+  podTemplate: {}
+
+# `kubectl create job NAME --from=cronjob/load` runs `loadgen bench`. See docs/guides/load.md.
+load:
+  # So many pods share the load, as the admin. With 0, the chart has no CronJob.
+  pods: 0
+  # These flags describe the whole load, such as [--ranges=24, --rate=30000, --duration=5m].
+  args: []
+  # This is the text of a workload file. Set it with --set-file.
+  workload: ""
+  # The pods get this text as the file `payload`, for the flag --payload=payload.
+  payload: ""
+  resources:
+    requests: { cpu: 500m, memory: 256Mi }
+    limits: { memory: 2Gi }
   podTemplate: {}
 
 # A read-only console for the browser. It acts as `monitor`, and its pod takes the values of `seam`.

@@ -1,17 +1,22 @@
 //! The command line, and the arguments that several commands share. Each command's own arguments
 //! are in its module. The doc comments of the arguments are the help texts.
 
-use crate::commands::{bench, demo, reads, repair, replay, roll, soak, tenants, verify, write};
+use crate::clock::{RunClock, micros};
+use crate::commands::{bench, demo, merge, reads, repair, replay, roll};
+use crate::commands::{soak, tenants, verify, write};
 use crate::drive::topic::OpenLoop;
-use crate::{clock::RunClock, cluster::ProducerArgs, report::contract::RunConfig};
+use crate::{cluster::ProducerArgs, report::contract::RunConfig};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser};
 use seamlog::{AckMode, Anticipation, Placement, TopicConfig};
-use seamlog_wire::units::parse_bytes;
-use std::path::PathBuf;
+use seamlog_wire::units::{parse_bytes, parse_duration};
+use std::{path::PathBuf, time::Duration};
 
 const AFTER_HELP: &str = "\
 Start a local cluster with `seam dev up`. It writes ./.seam/client.toml, the default for --config.
+
+The commands from `demo` on are experiments. They test Seamlog's own claims, most of them on a local
+cluster. Times have units, such as 500ms, 30s or 10m.
 
 A run deletes the topics that it created, unless --keep-topics is given.
 
@@ -23,34 +28,36 @@ fails but the machine was too busy, or the run too short, to judge. `demo` then 
 #[derive(Parser)]
 #[command(name = "loadgen", version, after_help = AFTER_HELP)]
 pub enum Cli {
+    /// Run a workload on any cluster, check every record, and show rate and latency over time.
+    Bench(bench::BenchArgs),
+    /// Join the reports of several machines that made one load.
+    Merge(merge::MergeArgs),
+    /// Render the HTML page of an earlier `bench`, `roll` or `demo` report.
+    Page {
+        /// A report that one of those commands wrote with --json.
+        report: PathBuf,
+        /// The file to write.
+        #[arg(long, value_name = "FILE")]
+        html: PathBuf,
+    },
+    /// Keep existing topics busy, and print each ack for another program to judge.
+    Write(write::WriteArgs),
+    /// Write a file to a topic, read it back, and compare it byte for byte.
+    Replay(replay::ReplayArgs),
+    /// Check that every acked record is kept, once and in order, optionally under faults.
+    Verify(verify::VerifyArgs),
     /// Measure rolls for half a minute, send a file over many rolls, and give one verdict.
     Demo(demo::DemoArgs),
     /// Test whether clients notice a roll: compare no rolls, reactive rolls and anticipatory rolls.
     Roll(roll::RollArgs),
-    /// Measure the throughput and the latency of one topic.
-    Bench(bench::BenchArgs),
     /// Measure how long the repair of a lost disk takes, and how much writers notice it.
     Repair(repair::RepairArgs),
     /// Measure what many tails cost, how fast old records are read, and whether writers notice.
     Reads(reads::ReadsArgs),
     /// Measure what a noisy tenant, strangers and many ACLs cost a gentle writer.
     Tenants(tenants::TenantsArgs),
-    /// Write a file to a topic, read it back, and compare it byte for byte.
-    Replay(replay::ReplayArgs),
-    /// Check that every acked record is kept, once and in order, optionally under faults.
-    Verify(verify::VerifyArgs),
     /// Repeat `verify` for minutes or hours, with random faults.
     Soak(soak::SoakArgs),
-    /// Keep existing topics busy, and print each ack for another program to judge.
-    Write(write::WriteArgs),
-    /// Render the HTML page of an earlier `roll` or `demo` report.
-    Page {
-        /// A report written by `loadgen roll --json`.
-        report: PathBuf,
-        /// The file to write.
-        #[arg(long, value_name = "FILE")]
-        html: PathBuf,
-    },
 }
 
 /// How to reach the cluster, and what to do with the result.
@@ -66,20 +73,19 @@ pub struct ClusterArgs {
     pub config: PathBuf,
     /// How long to wait for a router at the start [default: 4s].
     #[arg(long, value_name = "TIME", value_parser = seam_ops::reach::parse_wait)]
-    pub wait: Option<std::time::Duration>,
-    /// Also write the report to this file. Its keys are stable: `loadgen/tests/contract.json` and
-    /// `contract_verify.json` list them.
-    #[arg(long, value_name = "FILE")]
+    pub wait: Option<Duration>,
+    /// Also write the report to this file, as JSON with stable keys. `-` is the standard output.
+    #[arg(long, value_name = "FILE", help_heading = "Report")]
     pub json: Option<PathBuf>,
     /// A directory on the segments' file system, in which to measure the cost of a sync [default:
-    /// the local cluster's directory, else that of the client configuration].
+    /// the local cluster's directory, else that of the client configuration; for `bench`, none].
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
     /// Run even if the data directory is in memory, where a sync costs nothing.
     #[arg(long)]
     pub allow_tmpfs: bool,
     /// Exit with 0 even if a claim does not hold.
-    #[arg(long)]
+    #[arg(long, help_heading = "Report")]
     pub no_fail: bool,
     /// Keep the topics that the run creates. The topic of a failed `verify` and the one named by
     /// `replay --topic` are always kept.
@@ -87,6 +93,17 @@ pub struct ClusterArgs {
     pub keep_topics: bool,
     #[command(flatten)]
     pub producer: ProducerArgs,
+}
+
+/// The files that show a `bench` over time.
+#[derive(Args)]
+pub struct PictureArgs {
+    /// Write a self-contained page with rate, latency and backlog over time to this file.
+    #[arg(long, value_name = "FILE")]
+    pub html: Option<PathBuf>,
+    /// Write that page's picture to this file.
+    #[arg(long, value_name = "FILE")]
+    pub svg: Option<PathBuf>,
 }
 
 /// The settings of the topics that a run creates.
@@ -137,8 +154,8 @@ pub struct PairArgs {
     #[arg(long, value_name = "N", default_value_t = 5)]
     pub pairs: u32,
     /// The measured length of each turn.
-    #[arg(long, value_name = "S", default_value_t = 10.0)]
-    duration_s: f64,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "10s")]
+    duration: Duration,
     /// Records a second in each turn.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
     pub rate: u64,
@@ -150,7 +167,7 @@ impl PairArgs {
         OpenLoop {
             rate_per_s: self.rate,
             poisson_seed: load.poisson.then_some(load.seed),
-            duration_us: settle_us + (self.duration_s.max(0.1) * 1e6) as u64,
+            duration_us: settle_us + micros(self.duration).max(100_000),
             settle_us,
         }
     }

@@ -2,6 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+/// Converts a time to microseconds.
+pub fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+}
+
 /// A monotonic clock that counts microseconds from the start of the run.
 #[derive(Clone, Copy, Debug)]
 pub struct RunClock {
@@ -17,7 +22,12 @@ impl RunClock {
     }
 
     pub fn now_us(&self) -> u64 {
-        u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
+        micros(self.start.elapsed())
+    }
+
+    /// Returns what the clock reads at `instant`.
+    pub fn reading_at(&self, instant: Instant) -> u64 {
+        micros(instant.saturating_duration_since(self.start))
     }
 
     /// Returns the instant at which the clock reads `us`.

@@ -6,13 +6,17 @@ use crate::target::{
     AppendError, AppendResult, Target, TargetConsumer, TargetError, TargetProducer,
 };
 use bytes::Bytes;
-use futures::{FutureExt, future::Map};
+use futures::{FutureExt, StreamExt, future::Map, stream};
 use loadgen_history::ChainSegment;
 use parking_lot::Mutex;
 use seamlog::{Ack, AlterTopic, Certainty, ErrorCode, Offset, ReadFrom, SendError, TopicConfig};
+use seamlog::{GroupAdminError, ProducerBuilder};
+use seamlog_wire::units::parse_duration;
 use std::time::{Duration, Instant};
 use std::{fmt::Display, ops::Range, sync::Arc};
 
+/// The admin calls that a run has in flight while it creates or deletes many things.
+pub(crate) const CALLS_MAX: usize = 16;
 /// How long a requested roll may take.
 const ROLL_TIMEOUT: Duration = Duration::from_secs(60);
 const ROLL_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -21,25 +25,37 @@ const ROLL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct ProducerArgs {
     /// How long a record may wait for others to join its batch.
-    #[arg(long, value_name = "MS", default_value_t = 0)]
-    pub linger_ms: u64,
-    /// Batches in flight for each producer.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "0")]
+    pub linger: Duration,
+    /// Batches in flight for each range of a producer.
     #[arg(long, value_name = "N", default_value_t = 8)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=seamlog::MAX_IN_FLIGHT as i64))]
     pub in_flight: u16,
-    /// An append fails if it has no ack after this time [with --fault: at least 120].
-    #[arg(long, value_name = "S", default_value_t = 30)]
-    pub deadline_s: u64,
+    /// An append fails if it has no ack after this time [with --fault: at least 2m].
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "30s")]
+    pub deadline: Duration,
 }
 
-/// A client of a cluster that remembers the topics it creates, so that they can be deleted.
+impl ProducerArgs {
+    /// Applies these settings. The deadline is at least a second.
+    pub fn configure(self, builder: ProducerBuilder) -> ProducerBuilder {
+        builder
+            .linger(self.linger)
+            .max_in_flight(self.in_flight.into())
+            .deadline(self.deadline.max(Duration::from_secs(1)))
+    }
+}
+
+/// A client of a cluster. It remembers the topics and groups that it creates, to delete them later.
 #[derive(Clone)]
 pub struct ClusterTarget {
     pub client: seamlog::Client,
-    producer: ProducerArgs,
+    pub producer: ProducerArgs,
     /// The topics that this value and its clones have created and not yet deleted. A topic whose
     /// creation failed with an unknown outcome is listed too.
     created: Arc<Mutex<Vec<String>>>,
+    /// The consumer groups that the run has made.
+    groups: Arc<Mutex<Vec<String>>>,
 }
 
 impl ClusterTarget {
@@ -48,6 +64,7 @@ impl ClusterTarget {
             client,
             producer,
             created: Arc::default(),
+            groups: Arc::default(),
         }
     }
 
@@ -58,9 +75,26 @@ impl ClusterTarget {
 
     /// Calls [`Self::delete_topic`] for each created topic.
     pub async fn delete_created_topics(&self) {
-        for topic in self.created_topics() {
-            self.delete_topic(&topic).await;
-        }
+        let delete = |topic: String| async move { self.delete_topic(&topic).await };
+        let topics = stream::iter(self.created_topics());
+        topics.for_each_concurrent(CALLS_MAX, delete).await;
+    }
+
+    /// Notes a group with a new name, which the run's members are about to create.
+    pub fn own_group(&self, group: &str) {
+        self.groups.lock().push(group.to_owned());
+    }
+
+    /// Deletes the run's groups. Prints a message for each that it cannot delete.
+    pub async fn delete_own_groups(&self) {
+        let delete = |group: String| async move {
+            match self.client.groups().delete(&group, true).await {
+                Ok(()) | Err(GroupAdminError::Unknown { .. }) => {}
+                Err(error) => eprintln!("loadgen: {error}; run `seam group delete {group} --yes`"),
+            }
+        };
+        let groups = stream::iter(std::mem::take(&mut *self.groups.lock()));
+        groups.for_each_concurrent(CALLS_MAX, delete).await;
     }
 
     /// Deletes a created topic. If that fails, prints a message and keeps the topic on the list.
@@ -75,7 +109,7 @@ impl ClusterTarget {
 }
 
 /// Returns a function that turns an error into the message "`action` topic `topic`: error".
-fn failed<E: Display>(action: &str, topic: &str) -> impl FnOnce(E) -> TargetError {
+pub(crate) fn failed<E: Display>(action: &str, topic: &str) -> impl FnOnce(E) -> TargetError {
     move |error| TargetError(format!("{action} topic {topic}: {error}"))
 }
 
@@ -85,10 +119,11 @@ impl Target for ClusterTarget {
 
     async fn create_topic(&self, topic: &str, config: &TopicConfig) -> Result<(), TargetError> {
         let admin = self.client.admin();
+        // The topic may also exist after an interruption or an indeterminate error.
+        self.created.lock().push(topic.to_owned());
         let created = admin.create_topic(topic, config.clone()).await;
-        // After an indeterminate error the topic may exist, so it must be deleted too.
-        if !matches!(&created, Err(error) if error.certainty() == Certainty::Definite) {
-            self.created.lock().push(topic.to_owned());
+        if matches!(&created, Err(error) if error.certainty() == Certainty::Definite) {
+            self.created.lock().retain(|other| other != topic);
         }
         created.map(drop).map_err(failed("creating", topic))
     }
@@ -105,13 +140,12 @@ impl Target for ClusterTarget {
         topic: &str,
         deadline: Option<Duration>,
     ) -> Result<Self::Producer, TargetError> {
-        let builder = self
-            .client
-            .producer(topic)
-            .range(0)
-            .linger(Duration::from_millis(self.producer.linger_ms))
-            .max_in_flight(self.producer.in_flight.into())
-            .deadline(deadline.unwrap_or(Duration::from_secs(self.producer.deadline_s.max(1))));
+        let mut builder = self
+            .producer
+            .configure(self.client.producer(topic).range(0));
+        if let Some(deadline) = deadline {
+            builder = builder.deadline(deadline);
+        }
         builder.build().await.map_err(failed("producing to", topic))
     }
 

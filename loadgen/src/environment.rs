@@ -48,19 +48,26 @@ pub fn survey(dir: &Path, allow_memory: bool) -> Result<Environment, Environment
         });
     }
     let sync = probe_sync(&dir_found).map_err(fail)?;
-    let read = |path| fs::read_to_string(path).unwrap_or_default();
     Ok(Environment {
-        data_dir: dir_found,
+        data_dir: Some(dir_found),
         file_system,
         fdatasync_p50_us: sync.p50_us,
         fdatasync_p99_us: sync.p99_us,
+        ..without_disk()
+    })
+}
+
+/// Describes the machine, apart from its disk.
+pub fn without_disk() -> Environment {
+    let read = |path| fs::read_to_string(path).unwrap_or_default();
+    Environment {
         cores: std::thread::available_parallelism().map_or(0, |n| n.get() as u32),
         cpu: cpu_model(&read("/proc/cpuinfo")),
         kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         started_unix_s: std::time::UNIX_EPOCH.elapsed().map_or(0, |d| d.as_secs()),
         ..Environment::default()
-    })
+    }
 }
 
 /// Returns the type of the file system that holds `dir`. The longest matching mount point wins, and

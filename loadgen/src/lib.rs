@@ -2,10 +2,11 @@
 //!
 //! [`program`] runs one of the [`commands`] against a [`target::Target`]. [`drive`] produces timed
 //! load, and [`measure`] computes figures from it. [`verify`] records a history and injects faults.
-//! [`report`] and [`html`] present the results.
+//! [`bench`](mod@bench) runs a user's [`workload`]. [`report`] and [`html`] present the results.
 
 pub mod archive;
 pub mod bare;
+pub mod bench;
 pub mod cli;
 pub mod clock;
 pub mod cluster;
@@ -16,7 +17,9 @@ pub mod errors;
 pub mod html;
 pub mod measure;
 pub mod neighbour;
+pub mod old_flags;
 pub mod old_readers;
+mod output;
 pub mod program;
 pub mod progress;
 pub mod record;
@@ -25,3 +28,4 @@ pub mod rolls;
 pub mod rtt;
 pub mod target;
 pub mod verify;
+pub mod workload;

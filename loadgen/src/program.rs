@@ -2,13 +2,16 @@
 //! cleans up, and writes the report.
 
 use crate::cli::{Cli, ClusterArgs};
-use crate::commands::{CommandError, bench, demo, reads, repair, replay, roll, soak, tenants};
+use crate::commands::{
+    CommandError, bench, demo, merge, reads, repair, replay, roll, soak, tenants,
+};
+use crate::output::{draw, ensure_writable, publish, write, write_json};
 use crate::report::contract::{Environment, RunReport};
 use crate::report::{
     self, demo_screen, demo_verdict::DemoVerdict, ratio, roll_table, verify_table,
 };
 use crate::verify::{FaultTarget, faults::open_lab};
-use crate::{cluster::ClusterTarget, environment, html, target::TargetError};
+use crate::{cluster::ClusterTarget, environment, html, old_flags, target::TargetError};
 use anyhow::{Context, Result, anyhow};
 use clap::Parser;
 use seam_ops::{activity, reach::Tier};
@@ -18,10 +21,12 @@ use std::{fs, process::ExitCode};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::{filter::Targets, fmt, prelude::*};
 
+const PREPARING: &str = "waiting for the cluster to prepare the topics";
+
 /// Runs the program. Returns the [`report::claim::exit_status`], or 0 with `--no-fail`, and 2 if
 /// the run was not possible or was interrupted.
 pub fn main() -> ExitCode {
-    let result = run(Cli::parse());
+    let result = run(Cli::parse_from(old_flags::translate(std::env::args_os())));
     activity::clear();
     match result {
         Ok(status) => ExitCode::from(status),
@@ -92,14 +97,14 @@ fn start_logs() -> Result<Option<telemetry::TelemetryGuard>> {
 }
 
 async fn dispatch(cli: Cli) -> Result<u8> {
-    let (args, report) = match &cli {
+    let (no_fail, report) = match &cli {
         Cli::Demo(args) => return run_demo(args).await,
         Cli::Roll(args) if let Some(topics) = args.topics => {
             let (cluster, machine) = Connection::open(&args.cluster).await?;
             let lab = cluster.dir.as_deref().map(seam_lab::Lab::at).transpose()?;
             let work = roll::crowd::run(&cluster.target, args, topics, lab, machine);
             (
-                &args.cluster,
+                args.cluster.no_fail,
                 cluster.run(work, report::crowd::render).await?,
             )
         }
@@ -113,38 +118,65 @@ async fn dispatch(cli: Cli) -> Result<u8> {
                 println!("Pictures: {}", path.display());
             }
             println!("{}", roll_table::headline(&report).unwrap_or_default());
-            (&args.cluster, report)
+            (args.cluster.no_fail, report)
         }
         Cli::Bench(args) => {
-            let (cluster, machine) = Connection::open(&args.cluster).await?;
-            let work = bench::run(&cluster.target, args, machine);
-            (&args.cluster, cluster.run(work, bench::render).await?)
+            let workload = args.workload()?;
+            let settings = args.settings(&workload)?;
+            ensure_writable(&args.pictures.html)?;
+            ensure_writable(&args.pictures.svg)?;
+            let cluster = Connection::connect(&args.cluster).await?;
+            // A remote cluster has other disks, and the configuration's folder may be read-only.
+            let machine = match args.cluster.data_dir.as_ref().or(cluster.dir.as_ref()) {
+                Some(dir) => survey(dir, &args.cluster)?,
+                None => environment::without_disk(),
+            };
+            activity::set(PREPARING);
+            let work = bench::run(&cluster.target, args, workload, &settings, machine);
+            let report = cluster.run(work, report::bench::table::render).await?;
+            draw(&args.pictures, &report)?;
+            (args.cluster.no_fail, report)
+        }
+        Cli::Merge(args) => {
+            let report = merge::run(args)?;
+            publish(&report, report::bench::table::render, args.json.as_deref())?;
+            draw(&args.pictures, &report)?;
+            (args.no_fail, report)
         }
         Cli::Repair(args) => {
             let (cluster, machine) = Connection::open(&args.cluster).await?;
             let work = repair::run(&cluster.target, args, cluster.lab()?, machine);
             (
-                &args.cluster,
+                args.cluster.no_fail,
                 cluster.run(work, report::repair::render).await?,
             )
         }
         Cli::Reads(args) => {
             let (cluster, machine) = Connection::open(&args.cluster).await?;
             let work = reads::run(&cluster.target, args, cluster.lab()?, machine);
-            (&args.cluster, cluster.run(work, ratio::render).await?)
+            (
+                args.cluster.no_fail,
+                cluster.run(work, ratio::render).await?,
+            )
         }
         Cli::Tenants(args) => {
             let (cluster, machine) = Connection::open(&args.cluster).await?;
             let work = tenants::run(&cluster.target, args, cluster.lab()?, machine);
             let report = cluster.run(work, ratio::render).await;
             let cleaned = tenants::clean_up(&cluster.target.client.admin()).await;
-            (&args.cluster, report.and_then(|it| cleaned.map(|()| it))?)
+            (
+                args.cluster.no_fail,
+                report.and_then(|it| cleaned.map(|()| it))?,
+            )
         }
         Cli::Replay(args) => {
             let (mut cluster, machine) = Connection::open(&args.cluster).await?;
             cluster.keep_topics |= args.topic.is_some();
             let work = replay::run(&cluster.target, args, machine);
-            (&args.cluster, cluster.run(work, replay::render).await?)
+            (
+                args.cluster.no_fail,
+                cluster.run(work, replay::render).await?,
+            )
         }
         Cli::Verify(args) => {
             ensure_writable(&args.history)?;
@@ -161,13 +193,13 @@ async fn dispatch(cli: Cli) -> Result<u8> {
             let lab = args.lab_with_bucket(cluster.dir.as_deref())?;
             let work = args.run(&cluster.target, &settings, faults, lab.as_ref(), machine);
             let report = cluster.run(work, verify_table::render).await?;
-            (&args.cluster, report)
+            (args.cluster.no_fail, report)
         }
         Cli::Soak(args) => {
             let (cluster, machine) = Connection::open(&args.verify.cluster).await?;
             let work = soak::run(&cluster.target, args, cluster.dir.as_deref(), machine);
             let report = cluster.run(work, |_| String::new()).await?;
-            (&args.verify.cluster, report)
+            (args.verify.cluster.no_fail, report)
         }
         Cli::Write(args) => return crate::commands::write::run(args).await.map(|()| 0),
         Cli::Page { report, html } => {
@@ -181,7 +213,7 @@ async fn dispatch(cli: Cli) -> Result<u8> {
     if status == report::claim::UNDECIDED {
         eprintln!("loadgen: no verdict; run it again on a quiet machine, or as the claims say");
     }
-    Ok(if args.no_fail { 0 } else { status })
+    Ok(if no_fail { 0 } else { status })
 }
 
 /// Returns 1 if the demo fails, and 0 if it passes or the machine was too busy to judge.
@@ -202,7 +234,7 @@ async fn run_demo(args: &demo::DemoArgs) -> Result<u8> {
         println!("Report:  {}", path.display());
     }
     if let Some(path) = &json {
-        write(path, &serde_json::to_string(&report)?)?;
+        write_json(path, &report)?;
     }
     let failed = matches!(DemoVerdict::of(&report.claims), DemoVerdict::Failed(_));
     Ok(u8::from(failed && !args.cluster.no_fail))
@@ -222,9 +254,19 @@ struct Connection {
 }
 
 impl Connection {
-    /// Creates the client and describes the machine. If the cluster runs in its own network
-    /// namespace, this restarts the program in there.
+    /// Connects, and describes the machine.
     async fn open(args: &ClusterArgs) -> Result<(Connection, Environment)> {
+        let connection = Connection::connect(args).await?;
+        let config_dir = args.config.with_file_name(".");
+        let data_dir = args.data_dir.as_ref().or(connection.dir.as_ref());
+        let machine = survey(data_dir.unwrap_or(&config_dir), args)?;
+        activity::set(PREPARING);
+        Ok((connection, machine))
+    }
+
+    /// Creates the client. If the cluster runs in its own network namespace, this restarts the
+    /// program in there.
+    async fn connect(args: &ClusterArgs) -> Result<Connection> {
         ensure_writable(&args.json)?;
         let path = args.config.display();
         let remedy = format!("reading {path}; start a local cluster with `seam dev up`");
@@ -232,21 +274,15 @@ impl Connection {
         seam_lab::enter_network(&config)?;
         let dev = config.dev.clone();
         let (dir, rtt_file) = dev.map_or((None, None), |dev| (dev.dir, dev.metad_rtt_file));
-        let config_dir = args.config.with_file_name(".");
-        let data_dir = args.data_dir.as_ref().or(dir.as_ref());
         let client = seamlog::Client::connect(config)?;
         Tier::Router.reach(&client, args.wait).await?;
-        activity::set("timing the disk's syncs");
-        let machine = environment::survey(data_dir.unwrap_or(&config_dir), args.allow_tmpfs)?;
-        activity::set("waiting for the cluster to prepare the topics");
-        let connection = Connection {
+        Ok(Connection {
             target: ClusterTarget::new(client, args.producer),
             dir,
             rtt_file,
             keep_topics: args.keep_topics,
             json: args.json.clone(),
-        };
-        Ok((connection, machine))
+        })
     }
 
     /// Returns the local cluster, and fails if the client's cluster is another kind.
@@ -255,8 +291,8 @@ impl Connection {
         open_lab(Some(self.dir.as_deref().context(remedy)?), &[])
     }
 
-    /// Runs `work` until it ends or a signal arrives, and then deletes the topics that need not be
-    /// kept. Prints the report with `render` and writes its JSON.
+    /// Runs `work` until it ends or a signal arrives, and then deletes its groups, and the topics
+    /// that need not be kept. Prints the report with `render` and writes its JSON.
     async fn run(
         &self,
         work: impl Future<Output = Result<RunReport, impl Into<anyhow::Error>>>,
@@ -269,6 +305,7 @@ impl Connection {
             _ = terminate.recv() => Err(anyhow!("interrupted")),
             _ = interrupt.recv() => Err(anyhow!("interrupted")),
         };
+        self.target.delete_own_groups().await;
         if matches!(&result, Ok(report) if report.verify.is_some() && !report.all_hold()) {
             let topics = self.target.created_topics().join(", ");
             println!("Kept as evidence: topic {topics}");
@@ -278,22 +315,12 @@ impl Connection {
         }
         activity::clear();
         let report = result?;
-        print!("{}", render(&report));
-        if let Some(path) = &self.json {
-            write(path, &serde_json::to_string(&report)?)?;
-            println!("Report: {}", path.display());
-        }
+        publish(&report, render, self.json.as_deref())?;
         Ok(report)
     }
 }
 
-/// Creates an output file if needed, so that a bad path fails before the run and not after it.
-fn ensure_writable(path: &Option<PathBuf>) -> Result<()> {
-    let Some(path) = path else { return Ok(()) };
-    let file = fs::File::options().create(true).append(true).open(path);
-    file.map(drop).context(format!("cannot write {path:?}"))
-}
-
-fn write(path: &Path, text: &str) -> Result<()> {
-    fs::write(path, text).context(format!("cannot write {path:?}"))
+fn survey(dir: &Path, args: &ClusterArgs) -> Result<Environment> {
+    activity::set("timing the disk's syncs");
+    Ok(environment::survey(dir, args.allow_tmpfs)?)
 }

@@ -1,4 +1,4 @@
-//! The value of a generated record: a header that identifies the record, then random filler.
+//! The value of a generated record: a header that identifies the record, then filler.
 //! To Seamlog the value is opaque.
 //!
 //! | bytes | field |
@@ -16,7 +16,7 @@ use rand::{Rng, SeedableRng};
 use thiserror::Error;
 
 const MAGIC: [u8; 4] = *b"SLG1";
-const HEADER_BYTES: usize = 28;
+pub const HEADER_BYTES: usize = 28;
 /// The smallest record that can be generated.
 pub const RECORD_BYTES_MIN: usize = 32;
 /// The number of places in the random pool at which a record's filler can start.
@@ -42,7 +42,7 @@ pub enum RecordError {
     #[error("{0} bytes are too few for a generated record")]
     Short(usize),
     /// The value does not start with `SLG1`.
-    #[error("loadgen did not write this record; use a topic that nobody else writes to")]
+    #[error("this run did not write the record; use a topic that nobody else writes to")]
     Foreign,
     #[error("the content has checksum {found:08x}, but its header states {stated:08x}")]
     Corrupt { stated: u32, found: u32 },
@@ -72,17 +72,28 @@ impl RecordMaker {
             .wrapping_mul(104_729)
             .wrapping_add(u64::from(producer) * 7_919)
             % POOL_BYTES as u64) as usize;
-        let mut payload = BytesMut::with_capacity(self.record_bytes);
-        payload.put_slice(&MAGIC);
-        payload.put_u32_le(0);
-        payload.put_u32_le(producer);
-        payload.put_u64_le(seq);
-        payload.put_u64_le(due_us);
-        payload.put_slice(&self.pool[at..at + self.record_bytes - HEADER_BYTES]);
-        let hash = crc32c::crc32c(&payload[8..]);
-        payload[4..8].copy_from_slice(&hash.to_le_bytes());
-        (payload.freeze(), hash)
+        let filler = &self.pool[at..at + self.record_bytes - HEADER_BYTES];
+        encode(producer, seq, due_us, filler)
     }
+}
+
+/// Returns the value with this header and this filler, and its hash.
+pub fn encode(producer: u32, seq: u64, due_us: u64, filler: &[u8]) -> (Bytes, u32) {
+    let mut payload = BytesMut::with_capacity(HEADER_BYTES + filler.len());
+    payload.put_slice(&MAGIC);
+    payload.put_u32_le(0);
+    payload.put_u32_le(producer);
+    payload.put_u64_le(seq);
+    payload.put_u64_le(due_us);
+    payload.put_slice(filler);
+    let hash = crc32c::crc32c(&payload[8..]);
+    payload[4..8].copy_from_slice(&hash.to_le_bytes());
+    (payload.freeze(), hash)
+}
+
+/// Extends the hash of a value, so that it also covers the record's key.
+pub fn hash_with_key(hash: u32, key: Option<&[u8]>) -> u32 {
+    key.map_or(hash, |key| crc32c::crc32c_append(hash, key))
 }
 
 /// Verifies the checksum of a record value and returns its header.

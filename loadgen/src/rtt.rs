@@ -23,7 +23,7 @@ pub enum RttError {
     File(anyhow::Error),
     #[error(
         "cannot set the metadata round trip: the client settings have no [dev] metad_rtt_file. Use \
-         a cluster from `seam dev up` without --netns, or pass --rtt-ms as-is"
+         a cluster from `seam dev up` without --netns, or pass --rtt as-is"
     )]
     NoRelay,
     /// The median duration of a committing call, `found_us`, does not fit the time that was set.

@@ -2,13 +2,11 @@
 
 import itertools
 import time
-from pathlib import Path
 
 from loadgen.bench.harness import HIGHER, Figure, Option, benchmark
 from tests.system.support.limits.limited import crowded, for_load
 from tests.system.support.writers import sleep_until, steady_rate, writing
 
-from . import picture
 from .cases import CASES, CLIENT_CHOICE, IN_FLIGHT_MIB, NEEDS
 from .timeline import AHEAD_S, BEFORE_S, SHARE_OF_FRESH, WARM_S, Timeline
 
@@ -29,8 +27,8 @@ def scale(cases, clients, quiet_s):
     10 s both reach 80 % of that rate. The time counts from the start of `seam dev scale`. A load
     that never catches up shows the whole observed time, which is 12 s above the goal.
 
-    With `--set metad.balance=false`, `grow` must miss its goals. Each run draws grow-CLIENT.svg,
-    and docs/scale.svg is a copy from the median run. The benchmark needs 15 GiB of disk."""
+    With `--set metad.balance=false`, `grow` must miss its goals. The benchmark needs 15 GiB of
+    disk."""
     for name, client in itertools.product(cases, clients):
         case = CASES[name]
         label = f"{name}-{client}"
@@ -39,8 +37,6 @@ def scale(cases, clients, quiet_s):
         seconds = (timeline.start + n for n in range(round(timeline.end - timeline.start)))
         print("MiB in each second:", *(round(timeline.load.rate(it, it + 1)) for it in seconds))
         print("Seconds of the moves:", *(f"{it:.1f}" for it in timeline.move_times()))
-        if name == "grow":
-            Path(f"{label}.svg").write_text(picture.draw(timeline))
 
 
 def running(case, label, client, quiet_s):

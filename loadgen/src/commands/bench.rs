@@ -1,203 +1,280 @@
-//! `loadgen bench`: measures a topic's throughput in a closed loop, then its latency in an open
-//! loop.
+//! `loadgen bench`: turns flags and a workload file into a load, runs it, and makes its report.
 
-use super::{CommandError, micros, topic_prefix};
-use crate::cli::{ClusterArgs, LoadArgs, TopicArgs};
-use crate::drive::topic::{LoadedTopic, OpenLoop};
-use crate::measure::{latency::Summary, sample::Block, sample::Side};
-use crate::report::claim::{self, JudgedClaim};
-use crate::report::contract::{Bench, Environment, RunReport};
-use crate::{bare, environment::ProcessorTicks};
-use crate::{clock::RunClock, progress, report::text::duration, rolls::RollLog, target::Target};
-use seamlog_wire::units::parse_bytes;
-use tokio::task::spawn_blocking;
-
-/// The open loop's default rate, as a share of the closed loop's throughput. It leaves CPU
-/// time for a generator that shares its cores with the cluster.
-const OPEN_LOOP_SHARE: f64 = 0.25;
-
-/// With more steal time than this, a run cannot tell the cluster's stalls from the host's.
-const STEAL_SHARE_MAX: f64 = 0.05;
+use super::CommandError;
+use crate::bench::{self, Settings};
+use crate::cli::{ClusterArgs, PictureArgs, TopicArgs};
+use crate::report::bench::Bench;
+use crate::report::contract::{Environment, RunConfig, RunReport};
+use crate::workload::{FIRST_SEARCH_RATE, KeyOrder, Pace, Workload, WorkloadError};
+use crate::workload::{file, payload::Payload, share::Share};
+use crate::{bare, clock::RunClock, clock::micros, cluster::ClusterTarget, progress};
+use clap::value_parser;
+use seamlog::{Compression, TopicConfig};
+use seamlog_wire::units::{parse_bytes, parse_duration};
+use std::{path::PathBuf, time::Duration};
 
 const AFTER_HELP: &str = "\
-A closed loop measures the throughput. Then an open loop at a fixed rate measures the latency.
-Every acked record is read back and compared.
+Without a rate, a closed loop measures the throughput, and an open loop then measures the latency at
+a quarter of it. Latencies count from the time at which a record was due. loadgen reads every acked
+record back and checks it. At the end it deletes the topics and groups that it has made.
 
-With --bare-s, a bare program then makes the same syncs at the same rate. The open loop's p99.9 may
-be ten times its median, or twice the bare program's p99.9. A miss is inconclusive if the host of a
-virtual machine took more than 5 % of the CPU time.
+A workload file has the format of the OpenMessaging Benchmark, and flags override it.
 
 Examples:
   loadgen bench
-  loadgen bench --json bench.json --window 64 --record-bytes 1024 --duration-s 20
-  loadgen bench --json bench.json --rate 1000 --poisson --segment-bytes 16MiB
-  loadgen bench --window 0 --rate 1000 --duration-s 600 --bare-s 600";
+  loadgen bench --topics 10 --ranges 6 --groups 2 --members 3 --rate 20000 --html run.html
+  loadgen bench --ranges 12 --payload orders.jsonl --keys 1000 --compression lz4 --max-p99 20ms
+  loadgen bench --ranges 12 --rate 10000 --backlog 2GiB
+  loadgen bench --workload orders.yaml --rate 1000 --duration 1m --json run.json
+  loadgen bench --topic staging --write-to-existing --rate 500 --duration 1h
+  loadgen bench --ranges 24 --rate 90000 --run monday --share 0/3 --json 0.json";
+
+const COUNT_MAX: i64 = 1_000_000;
 
 #[derive(clap::Args)]
-#[command(after_help = AFTER_HELP)]
+#[command(after_help = AFTER_HELP, next_help_heading = "Workload")]
 pub struct BenchArgs {
-    #[command(flatten)]
-    pub cluster: ClusterArgs,
-    /// Appends in flight in the closed loop, over all producers. 0 skips that loop.
-    #[arg(long, default_value_t = 256, requires_if("0", "rate"))]
-    window: u32,
-    /// The measured length of each loop.
-    #[arg(long, value_name = "S", default_value_t = 10.0)]
-    duration_s: f64,
-    /// Records a second in the open loop [default: a quarter of the closed loop's throughput].
-    #[arg(long)]
+    /// Take the workload from this YAML file.
+    #[arg(long, value_name = "FILE")]
+    workload: Option<PathBuf>,
+    /// The title of the page and the picture.
+    #[arg(long, value_name = "TEXT")]
+    name: Option<String>,
+    /// How many topics to create [default: 1].
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=COUNT_MAX))]
+    topics: Option<u32>,
+    /// Use topics with these names. loadgen creates and deletes those that are missing.
+    #[arg(long = "topic", value_name = "NAME[,NAME…]", value_delimiter = ',')]
+    #[arg(conflicts_with = "topics")]
+    topic_names: Vec<String>,
+    /// Allow named topics that exist. They keep their settings, and loadgen's records stay in them.
+    #[arg(long, requires = "topic_names")]
+    write_to_existing: bool,
+    /// The ranges of each new topic [default: 1].
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
+    ranges: Option<u32>,
+    /// The producers of each topic [default: 1].
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=COUNT_MAX))]
+    producers: Option<u32>,
+    /// The consumers of each topic, which each read all records. Without any reader, loadgen checks
+    /// the records after the load [default: 1, or 0 with groups].
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(..=COUNT_MAX))]
+    consumers: Option<u32>,
+    /// The consumer groups of each topic [default: 0].
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(..=COUNT_MAX))]
+    groups: Option<u32>,
+    /// The members of each group [default: 1].
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=COUNT_MAX))]
+    members: Option<u32>,
+    /// Give each record one of this many keys [default: 0, no keys].
+    #[arg(long, value_name = "N")]
+    keys: Option<u32>,
+    /// How records get their keys [default: random].
+    #[arg(long, value_name = "ORDER")]
+    key_order: Option<KeyOrder>,
+    /// The size of a random value; smaller sizes are raised to 32 bytes [default: 1KiB].
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
+    record_bytes: Option<u64>,
+    /// Send the lines of this file in turn, each behind loadgen's header of 28 bytes.
+    #[arg(long, value_name = "FILE", conflicts_with = "record_bytes")]
+    payload: Option<PathBuf>,
+    /// How producers compress their batches: none or lz4.
+    #[arg(long, default_value_t)]
+    compression: Compression,
+
+    /// Records a second in the open loop, over all topics. 0 skips that loop.
+    #[arg(long, help_heading = "Load", value_parser = value_parser!(u64).range(..=1 << 32))]
     rate: Option<u64>,
-    /// How long the bare program runs after the open loop [default: it does not run].
-    #[arg(long, value_name = "S")]
-    bare_s: Option<f64>,
+    /// Search for the highest rate whose acks keep this p99. The search begins at --rate.
+    #[arg(long, help_heading = "Load", value_name = "TIME", value_parser = parse_duration)]
+    max_p99: Option<Duration>,
+    /// Appends in flight in the closed loop, over all topics. 0 skips that loop [default: 256, or 0
+    /// with a rate or a search].
+    #[arg(long, help_heading = "Load", value_name = "N")]
+    window: Option<u32>,
+    /// Pause the readers until they lack this much in all, and time how they catch up. --duration
+    /// begins when they have.
+    #[arg(long, help_heading = "Load", value_name = "SIZE", value_parser = parse_bytes)]
+    backlog: Option<u64>,
+    /// The measured length of each loop [default: 10s].
+    #[arg(long, help_heading = "Load", value_name = "TIME", value_parser = parse_duration)]
+    duration: Option<Duration>,
+    /// How long each loop runs before its measured part [default: 1s].
+    #[arg(long, help_heading = "Load", value_name = "TIME", value_parser = parse_duration)]
+    warm_up: Option<Duration>,
+    /// Send records at random times instead of evenly spaced ones.
+    #[arg(long, help_heading = "Load")]
+    poisson: bool,
+    /// The seed of random times and keys.
+    #[arg(long, help_heading = "Load", default_value_t = 1)]
+    seed: u64,
+    /// Spread the producers over up to this many clients. Each client uses one router.
+    #[arg(long, help_heading = "Load", value_name = "N", default_value_t = 12)]
+    #[arg(value_parser = value_parser!(u16).range(1..))]
+    clients: u16,
+    /// Run one share of the load, from 0/COUNT on. The shares wait for each other, and
+    /// `loadgen merge` joins their reports.
+    #[arg(
+        long,
+        help_heading = "Load",
+        value_name = "INDEX/COUNT",
+        requires = "run"
+    )]
+    share: Option<Share>,
+    /// The name by which the shares of one load find each other.
+    #[arg(long, help_heading = "Load", value_name = "NAME", requires = "share")]
+    run: Option<String>,
+
+    #[command(flatten, next_help_heading = "Report")]
+    pub pictures: PictureArgs,
+    /// Judge the run even if loadgen itself was late or had no time to spare.
+    #[arg(long)]
+    allow_late: bool,
+    /// Afterwards, let a bare program make the same syncs for this long. The open loop's p99.9 may
+    /// then be ten times its median, or twice the bare program's.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "share")]
+    bare: Option<Duration>,
+
+    #[command(flatten, next_help_heading = "New topics")]
+    topic: TopicArgs,
     /// The size at which a segment rolls.
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "64MiB")]
     segment_bytes: u64,
-    #[command(flatten)]
-    load: LoadArgs,
-    #[command(flatten)]
-    topic: TopicArgs,
-    /// How long each loop runs before its measured part. It has no flag; tests shorten it.
-    #[arg(skip = 1_000_000u64)]
-    pub settle_us: u64,
+    #[command(flatten, next_help_heading = "Cluster")]
+    pub cluster: ClusterArgs,
 }
 
-/// Creates a topic and runs both loops on it. `machine` becomes the report's environment.
+impl BenchArgs {
+    /// Returns the workload of the file, or the default one, with the flags applied.
+    pub fn workload(&self) -> Result<Workload, WorkloadError> {
+        let base = self.workload.as_deref().map(file::read).transpose()?;
+        let base = base.unwrap_or_default();
+        let named = Some(self.topic_names.len() as u32).filter(|count| *count > 0);
+        let groups = self.groups.unwrap_or(base.groups);
+        let pace = match (self.max_p99, self.rate) {
+            (Some(p99), rate) => Pace::Search {
+                p99_us: micros(p99),
+                first_rate: rate.unwrap_or(FIRST_SEARCH_RATE),
+            },
+            (None, Some(0)) => Pace::Skipped,
+            (None, Some(rate)) => Pace::Fixed(rate),
+            (None, None) => base.pace,
+        };
+        let has_rate = matches!(pace, Pace::Fixed(_) | Pace::Search { .. });
+        let workload = Workload {
+            name: self.name.clone().unwrap_or(base.name),
+            topics: self.topics.or(named).unwrap_or(base.topics),
+            topic_names: self.topic_names.clone(),
+            ranges: self.ranges.unwrap_or(base.ranges),
+            producers: self.producers.unwrap_or(base.producers),
+            consumers: self
+                .consumers
+                .unwrap_or(if groups > 0 { 0 } else { base.consumers }),
+            groups,
+            members: self.members.unwrap_or(base.members),
+            keys: self.keys.unwrap_or(base.keys),
+            key_order: self.key_order.unwrap_or(base.key_order),
+            payload: self.payload_over(base.payload),
+            window: self
+                .window
+                .unwrap_or(if has_rate { 0 } else { base.window }),
+            pace,
+            backlog_bytes: self.backlog.unwrap_or(base.backlog_bytes),
+            drain_ratio: base.drain_ratio,
+            warm_up_us: self.warm_up.map_or(base.warm_up_us, micros),
+            duration_us: self.duration.map_or(base.duration_us, micros),
+        };
+        let problem = if self.members.is_some() && groups == 0 {
+            "--members needs --groups"
+        } else if self.key_order.is_some() && workload.keys == 0 {
+            "--key-order needs --keys"
+        } else if self.bare.is_some() && pace == Pace::Skipped {
+            "--bare repeats the syncs of the open loop; pass a --rate above 0"
+        } else {
+            return workload.validate().map(|()| workload);
+        };
+        Err(WorkloadError::Invalid(problem.to_owned()))
+    }
+
+    fn payload_over(&self, mut base: Payload) -> Payload {
+        match (&self.payload, self.record_bytes, &mut base) {
+            (Some(path), ..) => return Payload::Lines(path.clone()),
+            (None, Some(size), Payload::Generated { bytes, .. }) => *bytes = size,
+            (None, Some(size), Payload::Lines(_) | Payload::WholeFile { .. }) => {
+                return Payload::random(size);
+            }
+            (None, None, _) => {}
+        }
+        base
+    }
+
+    /// Returns this process's part of `workload`, and reads its payloads.
+    pub fn settings(&self, workload: &Workload) -> Result<Settings, WorkloadError> {
+        let own = self.share.map(|share| share.of(workload)).transpose()?;
+        let own = own.unwrap_or_else(|| workload.clone());
+        let config = TopicConfig {
+            ranges: own.ranges,
+            ..self.topic.config(self.segment_bytes)
+        };
+        let index = self.share.map_or(0, |share| share.index);
+        Ok(Settings {
+            share: self.run.clone().zip(self.share),
+            payloads: own.payload.load()?,
+            config,
+            write_to_existing: self.write_to_existing,
+            compression: self.compression,
+            clients: self.clients.into(),
+            poisson: self.poisson,
+            seed: self.seed.wrapping_add(index.into()),
+            own,
+        })
+    }
+}
+
+/// Runs the part `settings` of `workload`. `machine` becomes the report's environment.
 pub async fn run(
-    target: &impl Target,
+    target: &ClusterTarget,
     args: &BenchArgs,
+    workload: Workload,
+    settings: &Settings,
     machine: Environment,
 ) -> Result<RunReport, CommandError> {
-    let clock = RunClock::start();
-    let name = topic_prefix() + "-bench";
-    let config = args.topic.config(args.segment_bytes);
-    target.create_topic(&name, &config).await?;
-    let mut topic = LoadedTopic::open(target, &name, clock, &args.load).await?;
-    let measured_us = micros(args.duration_s.max(0.1));
-    let duration_us = args.settle_us + measured_us;
-
-    let mut closed = Block::default();
-    if args.window > 0 {
-        let activity = format!("closed loop, {} in flight", args.window);
-        progress::announce(&activity, Some(2 * duration_us));
-        closed = topic.closed_loop(args.window as usize, duration_us).await;
+    if args.bare.is_some() && machine.data_dir.is_none() {
+        let problem = "--bare needs a folder on a disk like those of the nodes; pass --data-dir";
+        return Err(CommandError::Arguments(problem.to_owned()));
     }
-    let acked = closed.acks_after(args.settle_us);
-
-    let default_rate = acked as f64 / (measured_us as f64 / 1e6) * OPEN_LOOP_SHARE;
-    let rate_per_s = args.rate.unwrap_or(default_rate as u64).max(1);
-    let activity = format!("open loop, {rate_per_s} records/s");
-    progress::announce(&activity, Some(duration_us));
-    let poisson_seed = args.load.poisson.then_some(args.load.seed);
-    let load = OpenLoop {
-        rate_per_s,
-        poisson_seed,
-        duration_us,
-        settle_us: args.settle_us,
+    let clock = RunClock::start();
+    let (found, topic) = bench::run(target, settings).await?;
+    let is_random = args.poisson || workload.keys > 0;
+    let load = RunConfig {
+        rate_per_s: found.open.as_ref().map_or(0, |open| open.rate_per_s),
+        record_bytes: settings.record_bytes(),
+        producers: workload.producers,
+        consumers: workload.consumers,
+        duration_s: clock.now_us() as f64 / 1e6,
+        arrivals: if args.poisson { "poisson" } else { "fixed" }.to_owned(),
+        seed: if is_random { args.seed } else { 0 },
+        ..RunConfig::default()
     };
-    let ticks_before = ProcessorTicks::now();
-    let open = topic.open_loop(load).await;
-    let ticks = ProcessorTicks::now().zip(ticks_before);
-    let steal_share = ticks.map(|(after, before)| after.steal_share_since(before));
-
-    let mut rolls = RollLog::default();
-    rolls.finish(target, &name).await?;
-    let [append, tail] = Side::BOTH.map(|side| open.latencies(side));
-    let integrity = topic.integrity();
-    let load = args.load.describe(rate_per_s, clock);
-    let mut report = RunReport::new("bench", &config, load, machine);
-    report.config.seed = poisson_seed.unwrap_or(0);
-    report.set_throughput(acked, measured_us);
-    topic.report_generator(&mut report.environment);
-    report.claims = vec![
-        JudgedClaim::verified("verified", integrity, topic.errors.count),
-        JudgedClaim::generator_on_time(&report.environment, args.load.allow_late),
-    ];
+    let mut report = RunReport::new("bench", &topic, load, machine);
     let mut bare_syncs = None;
-    if let Some(bare_us) = args.bare_s.map(micros) {
+    let data_dir = report.environment.data_dir.clone();
+    if let Some((bare_us, dir)) = args.bare.map(micros).zip(data_dir) {
         progress::announce("the same syncs by a bare program", Some(bare_us));
-        let dir = report.environment.data_dir.clone();
         let load = report.config.clone();
         let timed = move || bare::syncs(&dir, &load, bare_us).map_err(CommandError::file(&dir));
-        let bare = spawn_blocking(timed).await.expect("it does not panic")?;
-        let claim = no_stalls(append.summary(), bare, steal_share);
-        report.claims.push(claim);
-        bare_syncs = Some(bare);
+        let timed = tokio::task::spawn_blocking(timed).await;
+        bare_syncs = Some(timed.expect("it does not panic")?);
     }
-    report.bench = Some(Bench {
-        machine_pauses: topic.pauses,
-        steal_share,
+    let bench = Bench {
+        workload,
+        compression: args.compression.to_string(),
+        run: args.run.clone(),
+        shares: Vec::from_iter(args.share),
+        allow_late: args.allow_late,
         bare_syncs,
-        window: args.window,
-        closed_loop: closed.latencies(Side::Append).summary(),
-        open_loop_rate_per_s: rate_per_s,
-        append: append.summary(),
-        tail: tail.summary(),
-        append_curve: append.curve(),
-        tail_curve: tail.curve(),
-        rolls: rolls.all().len() as u64,
-        errors_seen_by_application: topic.errors.count,
-        integrity,
-        errors: topic.errors.messages,
-    });
+        ..found
+    };
+    bench.conclude(&mut report);
     Ok(report)
-}
-
-/// Claims that the p99.9 of `ours` is at most ten times its median, or twice that of `bare`.
-fn no_stalls(ours: Summary, bare: Summary, steal_share: Option<f64>) -> JudgedClaim {
-    let limit_us = (10 * ours.p50_us).max(2 * bare.p999_us);
-    let [found, limit] = [ours.p999_us, limit_us].map(duration);
-    let evidence = format!("the p99.9 is {found} (limit {limit})");
-    JudgedClaim::new("no_stalls_of_our_own", ours.p999_us <= limit_us, evidence)
-        .excused_by(steal_share.filter(|it| *it > STEAL_SHARE_MAX).map(stolen))
-}
-
-fn stolen(share: f64) -> String {
-    format!("its host took {:.1} % of the CPU time", share * 100.0)
-}
-
-/// Formats a `bench` report for the terminal. Returns an empty text for any other report.
-pub fn render(report: &RunReport) -> String {
-    let Some(bench) = &report.bench else {
-        return String::new();
-    };
-    let row = |name: &str, [p50, p99, p999, max]: [String; 4]| {
-        format!("  {name:<28}{p50:>12}{p99:>12}{p999:>12}{max:>12}\n")
-    };
-    let cells = |of: Summary| [of.p50_us, of.p99_us, of.p999_us, of.max_us].map(duration);
-    let mut out = row("", ["p50", "p99", "p99.9", "max"].map(String::from));
-    if bench.window > 0 {
-        out += &format!(
-            "Closed loop, {} in flight: {:.0} records/s, {:.2} MiB/s\n",
-            bench.window, report.throughput.records_per_s, report.throughput.mib_per_s
-        );
-        out += &row("append (closed loop)", cells(bench.closed_loop));
-    }
-    out += &format!("Open loop, {} records/s\n", bench.open_loop_rate_per_s);
-    out += &row("append, from due to ack", cells(bench.append));
-    out += &row("tail, from due to delivery", cells(bench.tail));
-    out += "The machine by itself\n";
-    out += &row("a timer's delay, meanwhile", cells(bench.machine_pauses));
-    if let Some(bare) = bench.bare_syncs {
-        out += &row("bare syncs, afterwards", cells(bare));
-    }
-    if let Some(share) = bench.steal_share {
-        out += &format!("  during the open loop, {}\n", stolen(share));
-    }
-    out + &claim::render(&report.claims)
-}
-
-#[test]
-fn only_a_busy_host_excuses_a_stall_and_the_claim_still_does_not_hold() {
-    let summary = |p50_us, p999_us| Summary {
-        p50_us,
-        p999_us,
-        ..Summary::default()
-    };
-    let bare = summary(462, 20_100);
-    let status = |p999_us, steal| no_stalls(summary(2_180, p999_us), bare, steal).status();
-    assert_eq!(status(57_400, Some(0.08)), "inconclusive");
-    assert_eq!(status(57_400, Some(0.02)), "FAILS");
-    assert_eq!(status(57_400, None), "FAILS");
-    assert_eq!(status(40_200, Some(0.08)), "holds");
 }

@@ -9,7 +9,7 @@ use crate::{cli::ClusterArgs, progress, report::demo_verdict, target::Target};
 use seamlog::Anticipation;
 use std::path::{Path, PathBuf};
 
-const ROLL_FLAGS: &str = "--rtt-ms 60 --rolls 20 --reactive-rolls 8 --no-rolls-s 1 --block-s 20";
+const ROLL_FLAGS: &str = "--rtt 60ms --rolls 20 --reactive-rolls 8 --no-rolls-time 1s --block 20s";
 /// A roll comes every 840 ms. This limit leaves room for a placebo window between any two.
 pub const WINDOW_AFTER_MAX_US: u64 = 350_000;
 const FILE_ROLLS: u32 = 20;

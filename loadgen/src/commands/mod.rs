@@ -2,6 +2,7 @@
 
 pub mod bench;
 pub mod demo;
+pub mod merge;
 pub mod reads;
 pub mod repair;
 pub mod replay;
@@ -38,11 +39,6 @@ impl CommandError {
 }
 
 /// Returns a random start for topic names, which keeps this run's topics apart from all others.
-fn topic_prefix() -> String {
+pub(crate) fn topic_prefix() -> String {
     format!("loadgen-{:08x}", rand::random::<u32>())
-}
-
-/// Converts seconds to microseconds. Negative values become 0.
-fn micros(seconds: f64) -> u64 {
-    (seconds * 1e6) as u64
 }

@@ -11,6 +11,7 @@ use crate::verify::faults::{FaultKind, open_lab};
 use crate::verify::{FaultTarget, VerifySettings, leaks::LeakDetector};
 use crate::verify::{bucket::BucketSizes, transactions};
 use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::SliceRandom};
+use seamlog_wire::units::{parse_duration, span};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -19,7 +20,7 @@ use std::time::{Duration, Instant};
 const FAULTS_PER_ROUND: [usize; 2] = [3, 2];
 /// How much each round adds to the topic that lasts for the whole run.
 const ARCHIVE_BYTES_PER_ROUND: u64 = 2 << 20;
-/// The size at which that topic stops growing, so that a repair fits into `--patience-s`.
+/// The size at which that topic stops growing, so that a repair fits into `--patience`.
 const ARCHIVE_BYTES_MAX: u64 = 256 << 20;
 /// The shortest time for which a lasting fault, such as a cut link, stays in place.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
@@ -40,17 +41,16 @@ Without --fault all kinds are used, which needs `seam dev up --netns --disks`. O
 clusters pass `--fault all,machines`. --rounds has no effect here.
 
 Examples:
-  loadgen soak --json soak.json --minutes 10 --fault all
-  loadgen soak --json soak.json --minutes 60 --seed 7 --fault all,links,disks,machines
+  loadgen soak --json soak.json --total 10m --fault all
+  loadgen soak --json soak.json --total 60m --seed 7 --fault all,links,disks,machines
   loadgen soak --json soak.json --bucket --transactions --compact --fault all,machines,bucket";
 
 #[derive(clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct SoakArgs {
-    /// Start no new round after this many minutes.
-    #[arg(long, value_name = "N", default_value_t = 10)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=100_000))]
-    minutes: u64,
+    /// Start no new round after this time.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "10m")]
+    total: Duration,
     #[command(flatten)]
     pub verify: VerifyArgs,
 }
@@ -83,8 +83,8 @@ pub async fn run(
     let lab = open_lab(dir, &kinds)?;
     let seed = template.seed;
     let count = kinds.len();
-    let minutes = args.minutes;
-    println!("seed {seed}: {count} kinds of faults for {minutes} minutes");
+    let total = span(args.total);
+    println!("seed {seed}: {count} kinds of faults for {total}");
     let mut random = SmallRng::seed_from_u64(seed);
     let groups: [Vec<_>; 2] = kinds
         .iter()
@@ -159,7 +159,7 @@ pub async fn run(
             duration(found.figures.silences.fault_ack_us),
             Vec::from_iter(settings.faults.iter().map(FaultKind::to_string)).join(", ")
         );
-        if seconds >= 60 * minutes || !report.all_hold() {
+        if seconds >= args.total.as_secs() || !report.all_hold() {
             break report;
         }
         target.delete_topic(&settings.topic).await;

@@ -37,7 +37,7 @@ At its end the run removes its ACLs and its quota.
 
 Examples:
   loadgen tenants --json tenants.json
-  loadgen tenants --pairs 3 --duration-s 3";
+  loadgen tenants --pairs 3 --duration 3s";
 
 #[derive(clap::Args)]
 #[command(after_help = AFTER_HELP)]

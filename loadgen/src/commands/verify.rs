@@ -1,7 +1,8 @@
 //! The arguments of `loadgen verify`, and the loads that they add to [`crate::verify::run`].
 
-use super::{CommandError, micros, topic_prefix};
+use super::{CommandError, topic_prefix};
 use crate::cli::{ClusterArgs, TopicArgs};
+use crate::clock::micros;
 use crate::cluster::ClusterTarget;
 use crate::report::contract::{Environment, RunReport};
 use crate::verify::faults::{FaultKind, open_lab, parse_kinds};
@@ -10,7 +11,7 @@ use futures::FutureExt;
 use loadgen_history::Requirements;
 use seam_lab::Lab;
 use seamlog_wire::topic::BucketMode;
-use seamlog_wire::units::parse_bytes;
+use seamlog_wire::units::{parse_bytes, parse_duration};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -37,10 +38,10 @@ A host is metad's leader, the primary and, if there are several routers, one of 
 Examples:
   loadgen verify --json verify.json
   loadgen verify --fault kill-primary --rounds 30
-  loadgen verify --fault all --pause-s 30 --transactions
-  loadgen verify --bucket --fault bucket,kill-primary --pause-s 10
-  loadgen verify --fault cut-primary,lose-packets,power-loss-all --pause-s 20
-  loadgen verify --rate 2000 --segment-bytes 1MiB --duration-s 120 --min-rolls 100";
+  loadgen verify --fault all --pause 30s --transactions
+  loadgen verify --bucket --fault bucket,kill-primary --pause 10s
+  loadgen verify --fault cut-primary,lose-packets,power-loss-all --pause 20s
+  loadgen verify --rate 2000 --segment-bytes 1MiB --duration 120s --min-rolls 100";
 
 /// By default a segment holds this many seconds of load.
 const SEGMENT_S: u64 = 2;
@@ -58,17 +59,17 @@ pub struct VerifyArgs {
     rounds: u32,
     /// How long a paused process, a broken link or a bad disk stays that way. `verify` extends the
     /// time until appends succeed again; `soak` draws a time from 2 s up to this one.
-    #[arg(long, value_name = "S", default_value_t = 30.0)]
-    pause_s: f64,
-    /// Fail if such a fault stops appends for this long, and for all of --pause-s.
-    #[arg(long, value_name = "S", default_value_t = 15)]
-    takeover_s: u64,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "30s")]
+    pause: Duration,
+    /// Fail if such a fault stops appends for this long, and for all of --pause.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "15s")]
+    takeover: Duration,
     /// The seed of the faults' random choices [default: random, and written to the report].
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
     /// How long the cluster may take to become healthy after a fault, and tails to reach the end.
-    #[arg(long, value_name = "S", default_value_t = 60)]
-    patience_s: u64,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "1m")]
+    patience: Duration,
     /// Records a second, over all producers.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
     rate: u64,
@@ -79,8 +80,8 @@ pub struct VerifyArgs {
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     segment_bytes: Option<u64>,
     /// The minimum length of the load. Faults and the wait for --min-rolls can make it longer.
-    #[arg(long, value_name = "S", default_value_t = 20.0)]
-    duration_s: f64,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "20s")]
+    duration: Duration,
     /// The number of producers.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=64))]
     producers: u32,
@@ -89,8 +90,8 @@ pub struct VerifyArgs {
     #[arg(long, default_value_t = 1)]
     impatient: u32,
     /// The append deadline of the impatient producers.
-    #[arg(long, value_name = "MS", default_value_t = 300)]
-    impatient_deadline_ms: u64,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "300ms")]
+    impatient_deadline: Duration,
     /// The number of tails. All except the first close and reopen every few seconds.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=64))]
     tails: u32,
@@ -103,15 +104,15 @@ pub struct VerifyArgs {
     #[arg(long, default_value_t = 3)]
     min_rolls: u64,
     /// How long after its deadline an append may return.
-    #[arg(long, value_name = "S", default_value_t = 5.0)]
-    lateness_s: f64,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "5s")]
+    lateness: Duration,
     /// Fail if acks or deliveries stop for this long while records wait and no fault is active
     /// [default: no limit].
-    #[arg(long, value_name = "S")]
-    max_silence_s: Option<f64>,
-    /// Like --max-silence-s, but while a fault is active [default: no limit].
-    #[arg(long, value_name = "S")]
-    max_fault_silence_s: Option<f64>,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    max_silence: Option<Duration>,
+    /// Like --max-silence, but while a fault is active [default: no limit].
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    max_fault_silence: Option<Duration>,
     /// Also run transactions on a second topic, and check that each has one outcome for its
     /// records and its offsets.
     #[arg(long)]
@@ -160,7 +161,7 @@ impl VerifyArgs {
     pub fn settings(&self) -> VerifySettings {
         let whole_kib = self.rate * self.record_bytes * SEGMENT_S / 1024 * 1024;
         let default_size = whole_kib.clamp(64 << 10, 1 << 30);
-        let deadline_min_s = if self.faults.is_empty() { 1 } else { 120 };
+        let deadline_min = Duration::from_secs(if self.faults.is_empty() { 1 } else { 120 });
         let segment_bytes = self.segment_bytes.unwrap_or(default_size);
         let mut topic_config = self.topic.config(segment_bytes);
         if self.bucket {
@@ -174,15 +175,15 @@ impl VerifyArgs {
             rate_per_s: self.rate,
             producers: self.producers,
             impatient: self.impatient.min(self.producers - 1),
-            deadline: Duration::from_secs(self.cluster.producer.deadline_s.max(deadline_min_s)),
-            impatient_deadline: Duration::from_millis(self.impatient_deadline_ms.max(1)),
+            deadline: self.cluster.producer.deadline.max(deadline_min),
+            impatient_deadline: self.impatient_deadline.max(Duration::from_millis(1)),
             tails: self.tails,
-            duration: Duration::from_micros(micros(self.duration_s)),
+            duration: self.duration,
             faults: self.faults.concat().repeat(self.rounds as usize),
-            pause: Duration::from_micros(micros(self.pause_s)),
-            takeover: Duration::from_secs(self.takeover_s),
+            pause: self.pause,
+            takeover: self.takeover,
             seed: self.seed.unwrap_or(rand::random::<u32>().into()),
-            patience: Duration::from_secs(self.patience_s.max(1)),
+            patience: self.patience.max(Duration::from_secs(1)),
             required: Requirements {
                 acks_min: self.min_acks.unwrap_or(self.rate),
                 rolls_min: self.min_rolls,
@@ -190,9 +191,9 @@ impl VerifyArgs {
                 crossings_min: self.min_rolls,
                 queries_min: 10,
                 chains_min: 2.min(self.min_rolls + 1),
-                lateness_us: Some(micros(self.lateness_s)),
-                silence_us: self.max_silence_s.map(micros),
-                fault_silence_us: self.max_fault_silence_s.map(micros),
+                lateness_us: Some(micros(self.lateness)),
+                silence_us: self.max_silence.map(micros),
+                fault_silence_us: self.max_fault_silence.map(micros),
             },
             history: self.history.clone(),
         }

@@ -1,5 +1,5 @@
-//! Puts load on a topic and records a sample for every ack and delivery, for `loadgen roll` and
-//! `loadgen bench`. The `measure` module turns the samples into figures.
+//! Puts load on a topic and records a sample for every ack and delivery, for `loadgen roll` and the
+//! other experiments. The `measure` module turns the samples into figures.
 
 mod acks;
 mod generator;

@@ -5,7 +5,6 @@ use crate::drive::acks::{self, Observations};
 use crate::drive::priority::{self, Priority};
 use crate::drive::{generator::Generator, tails::TailRecorder};
 use crate::measure::integrity::{Integrity, SeenRecord};
-use crate::measure::latency::Summary;
 use crate::measure::{lateness::Lateness, sample::Block, schedule::due_times, window::Window};
 use crate::target::{Target, TargetConsumer, TargetError, TargetProducer};
 use crate::{cli::LoadArgs, report::contract::Environment};
@@ -42,8 +41,6 @@ pub struct LoadedTopic<P> {
     pub acked: Vec<SeenRecord>,
     /// The generator's lateness over all open loops.
     lateness: Lateness,
-    /// How late the generator's thread woke in the latest open loop: the machine's own pauses.
-    pub pauses: Summary,
     /// The priority of the generator's thread in the latest open loop.
     priority: Priority,
     /// The offset after the highest one acked; 0 at first. Updated at the end of each block.
@@ -89,7 +86,6 @@ impl<P: TargetProducer> LoadedTopic<P> {
             tails: Vec::new(),
             acked: Vec::new(),
             lateness: Lateness::default(),
-            pauses: Summary::default(),
             priority: Priority::default(),
             end: 0,
             errors: ErrorLog::default(),
@@ -116,7 +112,6 @@ impl<P: TargetProducer> LoadedTopic<P> {
         match thread.map(std::thread::JoinHandle::join) {
             Ok(Ok((priority, delays_us))) => {
                 delays_us.iter().for_each(|us| self.lateness.record(0, *us));
-                self.pauses = Summary::exact(delays_us);
                 self.priority = priority;
             }
             Ok(Err(_)) => self.errors.add("the generator panicked".to_owned()),

@@ -15,10 +15,16 @@ const STYLE: &str = include_str!("style.css");
 pub fn render(report: &RunReport) -> String {
     let sections = [header, pictures, tables, claims, method, environment];
     let body = sections.map(|section| section(report)).concat();
+    document("is a roll felt?", &body, report)
+}
+
+/// Returns a whole page around `body`.
+pub fn document(title: &str, body: &str, report: &RunReport) -> String {
+    let title = escape(title);
     format!(
         "<!doctype html><html lang='en'><head><meta charset='utf-8'>\
          <meta name='viewport' content='width=device-width, initial-scale=1'>\
-         <title>Seamlog: is a roll felt?</title><style>{STYLE}</style></head><body><main>{body}\
+         <title>Seamlog: {title}</title><style>{STYLE}</style></head><body><main>{body}\
          <footer>Made by <code>loadgen {}</code>.</footer></main></body></html>\n",
         escape(&report.command)
     )
@@ -76,7 +82,7 @@ fn card(run: &Run) -> String {
     )
 }
 
-fn figure(svg: String, caption: &str) -> String {
+pub fn figure(svg: String, caption: &str) -> String {
     format!("<figure>{svg}<figcaption>{caption}</figcaption></figure>")
 }
 
@@ -182,7 +188,7 @@ fn claims(report: &RunReport) -> String {
     html
 }
 
-fn claim_table(claims: &[JudgedClaim], open: bool) -> String {
+pub fn claim_table(claims: &[JudgedClaim], open: bool) -> String {
     let row = |claim: &JudgedClaim| {
         format!(
             "<tr><td class='{}'>{}</td><td>{}</td><td>{}</td><td>{}</td></tr>",

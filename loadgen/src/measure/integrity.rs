@@ -1,4 +1,4 @@
-//! Compares the acked records with the delivered ones, for `loadgen roll` and `loadgen bench`. A
+//! Compares the acked records with the delivered ones, for `loadgen roll` and other experiments. A
 //! run that lost, duplicated or reordered a record fails, whatever its latencies are.
 
 use serde::{Deserialize, Serialize};

@@ -1,11 +1,11 @@
 //! Latency distributions: HDR histograms for many records, exact order statistics for few values.
 
-use crate::measure::stats;
+use crate::measure::{distribution::Distribution, stats};
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
 /// The histogram's upper bound. Slower records count as this value, except for the maximum.
-const HIGHEST_US: u64 = 60_000_000;
+const HIGHEST_US: u64 = 86_400_000_000;
 const SIGNIFICANT_DIGITS: u8 = 3;
 
 /// The size, three percentiles and the maximum of a distribution. All are 0 if it is empty.
@@ -32,7 +32,7 @@ impl Summary {
     }
 }
 
-/// A histogram of latencies from 1 us to 60 s, with three significant digits.
+/// A histogram of latencies from 1 us to a day, with three significant digits.
 #[derive(Clone, Debug)]
 pub struct Latencies {
     histogram: Histogram<u64>,
@@ -40,20 +40,54 @@ pub struct Latencies {
     max_us: u64,
 }
 
+impl Default for Latencies {
+    fn default() -> Self {
+        let histogram = Histogram::new_with_bounds(1, HIGHEST_US, SIGNIFICANT_DIGITS)
+            .expect("1 us to a day with three digits are valid bounds");
+        Latencies {
+            histogram,
+            max_us: 0,
+        }
+    }
+}
+
 impl FromIterator<u64> for Latencies {
     fn from_iter<T: IntoIterator<Item = u64>>(values_us: T) -> Self {
-        let mut histogram = Histogram::new_with_bounds(1, HIGHEST_US, SIGNIFICANT_DIGITS)
-            .expect("1 us to 60 s with three digits are valid bounds");
-        let mut max_us = 0;
-        for latency_us in values_us {
-            max_us = latency_us.max(max_us);
-            histogram.saturating_record(latency_us.max(1));
+        let mut latencies = Latencies::default();
+        values_us.into_iter().for_each(|us| latencies.record(us));
+        latencies
+    }
+}
+
+impl From<&Distribution> for Latencies {
+    fn from(distribution: &Distribution) -> Self {
+        let mut latencies = Latencies::default();
+        for (us, count) in &distribution.buckets {
+            latencies.histogram.saturating_record_n(*us, *count);
         }
-        Latencies { histogram, max_us }
+        latencies.max_us = distribution.max_us;
+        latencies
     }
 }
 
 impl Latencies {
+    pub fn record(&mut self, latency_us: u64) {
+        self.max_us = latency_us.max(self.max_us);
+        self.histogram.saturating_record(latency_us.max(1));
+    }
+
+    /// Returns the buckets, and empties the histogram.
+    pub fn take(&mut self) -> Distribution {
+        let buckets = self.histogram.iter_recorded();
+        let buckets = buckets.map(|it| (it.value_iterated_to(), it.count_at_value()));
+        let distribution = Distribution {
+            buckets: buckets.collect(),
+            max_us: std::mem::take(&mut self.max_us),
+        };
+        self.histogram.reset();
+        distribution
+    }
+
     /// Returns the latency that a share `q` (0 to 1) of the records did not exceed.
     fn quantile_us(&self, q: f64) -> u64 {
         self.histogram.value_at_quantile(q).min(self.max_us)
@@ -104,8 +138,8 @@ mod tests {
 
     #[test]
     fn out_of_range_values_are_kept_not_dropped() {
-        let summary = Latencies::from_iter([0, 120_000_000]).summary();
-        assert_eq!((summary.count, summary.max_us), (2, 120_000_000));
+        let summary = Latencies::from_iter([0, 2 * HIGHEST_US]).summary();
+        assert_eq!((summary.count, summary.max_us), (2, 2 * HIGHEST_US));
     }
 
     #[test]

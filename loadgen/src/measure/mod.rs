@@ -3,6 +3,7 @@
 //! This module has no clock and does no I/O. All randomness comes from the caller's seed.
 
 pub mod analyse;
+pub mod distribution;
 pub mod integrity;
 pub mod latency;
 pub mod lateness;
@@ -12,4 +13,5 @@ pub mod schedule;
 pub mod series;
 pub mod silence;
 pub mod stats;
+pub mod timeline;
 pub mod window;

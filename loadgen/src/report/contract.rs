@@ -3,9 +3,8 @@
 //! Field names are JSON keys, and the keys are a contract: they stay, and new ones may be added.
 
 use crate::drive::priority::Priority;
-use crate::measure::integrity::Integrity;
-use crate::measure::latency::Summary;
 use crate::measure::lateness::Lateness;
+use crate::report::bench::Bench;
 use crate::report::{claim::JudgedClaim, repair::RepairFigures, roll::Run, verify::Verify};
 use seamlog::{AckMode, TopicConfig};
 use serde::{Deserialize, Serialize};
@@ -28,7 +27,7 @@ pub struct RunReport {
     /// For `demo`, the claims that `roll` makes about the same figures. They decide nothing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub strict_claims: Vec<JudgedClaim>,
-    #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub bench: Option<Bench>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub repair: Option<RepairFigures>,
@@ -111,7 +110,7 @@ pub struct RunConfig {
     pub anticipation: String,
     /// The spacing of due times: `fixed` or `poisson`; empty for `replay`.
     pub arrivals: String,
-    /// The seed of the run's random choices; 0 for `replay`, and for `bench` without `--poisson`.
+    /// The seed of the run's random choices; 0 for `replay`, and for a `bench` that has none.
     pub seed: u64,
 }
 
@@ -120,8 +119,9 @@ pub struct RunConfig {
 pub struct Environment {
     /// The directory in which the run times syncs. Reports leave it out.
     #[serde(skip)]
-    pub data_dir: std::path::PathBuf,
-    /// The type of the data directory's file system, such as `ext4`.
+    pub data_dir: Option<std::path::PathBuf>,
+    /// The type of the data directory's file system, such as `ext4`. It is empty, and the sync
+    /// times are 0, if `bench` loads a remote cluster without `--data-dir`.
     pub file_system: String,
     /// The time to write and sync 4 KiB in the data directory, measured before the run.
     pub fdatasync_p50_us: u64,
@@ -151,38 +151,6 @@ pub struct Environment {
 pub struct Throughput {
     pub records_per_s: f64,
     pub mib_per_s: f64,
-}
-
-/// The figures of `loadgen bench`. Its closed loop sends a record whenever one returns, and gives
-/// the report's `throughput`. Its open loop sends at a fixed rate. Counts cover both loops.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct Bench {
-    /// Appends in flight in the closed loop.
-    pub window: u32,
-    /// Append latency in the closed loop.
-    pub closed_loop: Summary,
-    pub open_loop_rate_per_s: u64,
-    /// Latency from due time to ack in the open loop.
-    pub append: Summary,
-    /// Latency from due time to delivery in the open loop.
-    pub tail: Summary,
-    /// How late the generator's timer fired in the open loop. Its thread has a raised priority, so
-    /// this shows when the machine itself stood still.
-    pub machine_pauses: Summary,
-    /// The share of the CPU time that the host of a virtual machine took during the open
-    /// loop, 0 to 1 (*steal time*). `None` if the system does not say.
-    pub steal_share: Option<f64>,
-    /// The latency of a bare program that makes the same syncs; `None` without `--bare-s`.
-    pub bare_syncs: Option<Summary>,
-    /// The open loop's percentile curves: (share of records that were slower, latency in us).
-    pub append_curve: Vec<(f64, u64)>,
-    pub tail_curve: Vec<(f64, u64)>,
-    pub rolls: u64,
-    pub errors_seen_by_application: u64,
-    #[serde(flatten)]
-    pub integrity: Integrity,
-    /// The messages of the first few errors.
-    pub errors: Vec<String>,
 }
 
 /// The figures of `loadgen replay`. The input is the file, and the output is what was read back.

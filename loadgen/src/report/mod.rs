@@ -1,6 +1,7 @@
 //! The result of a run: the JSON report, the claims judged on it, and the printed tables.
 
 pub mod background;
+pub mod bench;
 pub mod claim;
 pub mod contract;
 pub mod crowd;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The measurements at one metadata round trip.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Run {
-    /// The round trip to metad that was set; with `--rtt-ms as-is`, the measured call time.
+    /// The round trip to metad that was set; with `--rtt as-is`, the measured call time.
     pub metad_rtt_ms: u64,
     /// The median time of a metadata call that commits a change.
     pub metadata_call_p50_us: u64,

@@ -1,12 +1,13 @@
-//! Runs `roll`, `bench` and `replay` against the synthetic target, in real time.
+//! Runs `roll`, its loops and `replay` against the synthetic target, in real time.
 
-use crate::parse;
-use crate::synthetic::{Defect, Synthetic};
-use loadgen::commands::{bench, replay, roll};
+use crate::synthetic::{Defect, Synthetic, TopicHandle};
+use crate::{fault_counts, parse};
+use loadgen::commands::{replay, roll};
+use loadgen::drive::topic::{LoadedTopic, OpenLoop};
 use loadgen::measure::{sample::Side, window::WindowShape};
 use loadgen::report::contract::{Environment, RunReport};
 use loadgen::report::roll::Mode;
-use std::time::{Duration, Instant};
+use loadgen::{clock::RunClock, target::Target};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn roll_compares_three_modes_at_two_round_trips() {
@@ -17,8 +18,8 @@ async fn roll_compares_three_modes_at_two_round_trips() {
     target.rtt_file = Some(path.clone());
     // The synthetic log has no overhead for each record, so it rolls more slowly than planned.
     let mut args: roll::RollArgs = parse(
-        "--rtt-ms 0,25 --rate 1000 --record-bytes 256 --segment-bytes 140800 --rolls 3 \
-         --block-s 2 --settle-ms 100 --warm-up-s 0.6 --producers 2 --allow-late",
+        "--rtt 0,25ms --rate 1000 --record-bytes 256 --segment-bytes 140800 --rolls 3 \
+         --block 2s --settle 100ms --warm-up 600ms --producers 2 --allow-late",
     );
     args.shape = WindowShape {
         before_us: 10_000,
@@ -56,21 +57,33 @@ async fn roll_compares_three_modes_at_two_round_trips() {
 
 #[tokio::test]
 async fn roll_refuses_segments_that_leave_no_room_for_placebo_windows() {
-    let args = parse("--rtt-ms as-is --segment-bytes 16KiB");
+    let args = parse("--rtt as-is --segment-bytes 16KiB");
     let result = roll::run(&Synthetic::default(), &args, None, Environment::default()).await;
     assert!(result.is_err_and(|error| error.to_string().contains("raise --segment-bytes")));
 }
 
-async fn bench(target: Synthetic) -> RunReport {
-    let line = "--record-bytes 128 --window 8 --duration-s 0.2 --rate 500 --poisson --allow-late";
-    let mut args: bench::BenchArgs = parse(line);
-    args.settle_us = 20_000;
-    let report = bench::run(&target, &args, Environment::default()).await;
-    report.expect("runs")
+/// Runs a closed and an open loop, as the experiments do.
+async fn load(target: Synthetic) -> LoadedTopic<TopicHandle> {
+    let created = target.create_topic("t", &Default::default()).await;
+    created.expect("a new topic");
+    let args = parse("--record-bytes 128");
+    let topic = LoadedTopic::open(&target, "t", RunClock::start(), &args).await;
+    let mut topic = topic.expect("opened");
+    topic.closed_loop(8, 100_000).await;
+    let open = OpenLoop {
+        rate_per_s: 500,
+        poisson_seed: Some(1),
+        duration_us: 200_000,
+        settle_us: 20_000,
+    };
+    let block = topic.open_loop(open).await;
+    let appends = block.latencies(Side::Append).summary();
+    assert!(appends.count > 50 && appends.p50_us >= 400, "{appends:?}");
+    topic
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bench_finds_each_defect() {
+async fn a_loaded_topic_finds_each_defect() {
     // The counts are: lost, duplicated, out of order, gaps, corrupt; and then errors.
     for (defect, counts, errors) in [
         (Defect::Lose, [1, 0, 0, 1, 0], 0),
@@ -79,35 +92,10 @@ async fn bench_finds_each_defect() {
         (Defect::Corrupt, [1, 0, 0, 0, 1], 1),
         (Defect::Refuse, [0, 0, 0, 0, 0], 1),
     ] {
-        let report = bench(Synthetic::with(defect, 20)).await;
-        assert!(!report.all_hold(), "{defect:?} fails the run");
-        let bench = report.bench.expect("a bench");
-        let all = bench.integrity;
-        let found = [
-            all.lost,
-            all.duplicated,
-            all.out_of_order,
-            all.gaps,
-            all.corrupt,
-        ];
-        assert_eq!(found, counts, "{defect:?}");
-        assert_eq!(bench.errors_seen_by_application, errors, "{defect:?}");
+        let topic = load(Synthetic::with(defect, 20)).await;
+        assert_eq!(fault_counts(topic.integrity()), counts, "{defect:?}");
+        assert_eq!(topic.errors.count, errors, "{defect:?}");
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bench_measures_both_loops() {
-    let started = Instant::now();
-    let mut report = RunReport::default();
-    // A pause of the machine can cover most of the 0.2 s that are measured, so try again.
-    while report.throughput.records_per_s <= 500.0 {
-        assert!(started.elapsed() < Duration::from_secs(60), "too slow");
-        report = bench(Synthetic::default()).await;
-    }
-    assert!(report.all_hold(), "{}", bench::render(&report));
-    let bench = report.bench.expect("a bench");
-    assert!(bench.append.count > 50 && bench.tail.count == bench.append.count);
-    assert!(bench.append.p50_us >= 400, "faster than the target");
 }
 
 /// Replays a file of `bytes` bytes in records of 1,000 bytes, always to the same topic.

@@ -11,7 +11,7 @@ use loadgen_history::History;
 fn settings() -> VerifySettings {
     let args: VerifyArgs = parse(
         "--segment-bytes 40000 --record-bytes 256 --rate 1000 --producers 2 --impatient 0 \
-         --duration-s 1.5 --patience-s 3 --min-acks 200 --min-rolls 1",
+         --duration 1500ms --patience 3s --min-acks 200 --min-rolls 1",
     );
     let mut settings = args.settings();
     settings.required.queries_min = 2;

@@ -277,9 +277,9 @@ fn settings(plan: &Plan) -> VerifySettings {
 async fn load(pki: &Pki, settings: &VerifySettings) -> anyhow::Result<RunReport> {
     let client = seamlog::Client::connect(pki.client())?;
     let producer = ProducerArgs {
-        linger_ms: 1,
+        linger: Duration::from_millis(1),
         in_flight: 8,
-        deadline_s: settings.deadline.as_secs(),
+        deadline: settings.deadline,
     };
     let target = ClusterTarget::new(client, producer);
     // The cluster has only just been started.

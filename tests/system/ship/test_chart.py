@@ -23,7 +23,7 @@ TIERS = ["metad", "segd", "router"]
 KINDS = {
     "v1": ["Secret", "ConfigMap", "Service", "ServiceAccount", "Node"],
     "apps/v1": ["StatefulSet", "Deployment"],
-    "batch/v1": ["Job"],
+    "batch/v1": ["Job", "CronJob"],
     "policy/v1": ["PodDisruptionBudget"],
 }
 ISSUER = "tls.issuerRef.name=mine"
@@ -406,6 +406,23 @@ def test_the_console_only_reads():
     hosts = [it["addr"].split(".")[0] for it in settings(objects, "console")["routers"]]
     assert len(hosts) == 3 and all(f"service/{host}" in objects for host in hosts)
     refused("traceUrl", "console.traceUrl=https://no.id")
+
+
+def test_a_load_is_the_template_of_an_indexed_job():
+    assert "cronjob/load" not in render() and "cronjob/load" not in render("load=null")
+    # `--reuse-values` from 0.3.0 gives the load no defaults.
+    assert "cronjob/load" in render("load.pods=1,load.podTemplate=null,load.resources=null")
+    objects = render("load.pods=3,load.workload=topics: 9", "load.args={--rate=900}")
+    assert not restarted(render(), objects)
+    assert objects["configmap/load"]["data"]["workload.yaml"] == "topics: 9"
+    spec = objects["cronjob/load"]["spec"]
+    job = spec["jobTemplate"]["spec"]
+    assert spec["suspend"] and job["completionMode"] == "Indexed"
+    assert job["completions"] == job["parallelism"] == 3
+    [container] = job["template"]["spec"]["containers"]
+    flags = {"--share=$(SHARE)/3", "--workload=/etc/load/workload.yaml", "--rate=900"}
+    assert flags < set(container["command"])
+    assert {"SHARE", "JOB_UID"} < {it["name"] for it in container["env"]}
 
 
 def test_the_chart_ships_the_alerts_and_dashboards():

@@ -12,7 +12,7 @@ use crate::report::contract::{Environment, RunReport};
 use crate::report::crowd::{AckFigures, CrowdFigures};
 use crate::report::roll_cost::{self, Reading};
 use crate::target::{Target, TargetError};
-use crate::{clock::RunClock, progress, report::claim::JudgedClaim};
+use crate::{clock::RunClock, clock::micros, progress, report::claim::JudgedClaim};
 use futures::{StreamExt, TryStreamExt, stream};
 use seamlog::TopicConfig;
 use std::time::{Duration, Instant};
@@ -53,7 +53,7 @@ impl<T: Target> Crowd<T> {
             &format!("{} s of load {what}", measured_us / 1_000_000),
             None,
         );
-        let settle_us = args.settle_ms * 1_000 + self.names.len() as u64 * 1_000_000 / args.rate;
+        let settle_us = micros(args.settle) + self.names.len() as u64 * 1_000_000 / args.rate;
         let load = OpenLoop {
             rate_per_s: args.rate,
             poisson_seed: args.load.poisson.then_some(args.load.seed),
@@ -90,12 +90,16 @@ pub async fn run<T: Target>(
     lab: Option<seam_lab::Lab>,
     mut machine: Environment,
 ) -> Result<RunReport, CommandError> {
+    if !(2..=3600).contains(&args.segment_time.as_secs()) {
+        let problem = "pass a --segment-time from 2s to 1h";
+        return Err(CommandError::Arguments(problem.to_owned()));
+    }
     let clock = RunClock::start();
     let mut config = args.topic.config(1 << 30);
-    let segment_records = args.rate.saturating_mul(args.segment_s) / topics;
+    let segment_records = args.rate.saturating_mul(micros(args.segment_time)) / 1_000_000 / topics;
     if segment_records < MIN_SEGMENT_RECORDS {
         return Err(CommandError::Arguments(format!(
-            "a segment would hold only {segment_records} records; raise --rate or --segment-s"
+            "a segment would hold only {segment_records} records; raise --rate or --segment-time"
         )));
     }
     progress::announce(&format!("creating twice {topics} topics"), None);
@@ -103,7 +107,7 @@ pub async fn run<T: Target>(
     config.segment_records = segment_records;
     let mut rolling = Crowd::create(target, topics, &config, clock, args).await?;
 
-    let measured_us = args.segment_s * 2_500_000;
+    let measured_us = micros(args.segment_time) / 2 * 5;
     let before = placebo.block("without rolls", measured_us / 2, args).await;
     let began = Instant::now();
     let read_meter = || {

@@ -52,7 +52,7 @@ impl<T: Target> ModeTopic<'_, T> {
             rate_per_s: self.args.rate,
             poisson_seed: self.args.load.poisson.then_some(seed),
             duration_us,
-            settle_us: self.args.settle_ms * 1_000,
+            settle_us: crate::clock::micros(self.args.settle),
         };
         let block = self.topic.open_loop(load).await;
         self.rolls.fetch(self.target, &self.name).await?;
@@ -79,7 +79,7 @@ impl<T: Target> ModeTopic<'_, T> {
 
 /// Creates the three topics and runs the comparison. `machine` becomes the report's environment.
 ///
-/// `rtt_file` sets a local cluster's metadata round trip, and is required unless `--rtt-ms` is
+/// `rtt_file` sets a local cluster's metadata round trip, and is required unless `--rtt` is
 /// `as-is`. Its content is restored afterwards.
 pub async fn run(
     target: &impl Target,
@@ -88,7 +88,7 @@ pub async fn run(
     mut machine: Environment,
 ) -> Result<RunReport, CommandError> {
     args.validate()?;
-    let round_trips = &args.rtt_ms.0;
+    let round_trips = &args.rtt.0;
     let sets_rtt = round_trips.iter().any(Option::is_some);
     let rtt_file = sets_rtt.then(|| RttFile::open(rtt_file)).transpose()?;
     let clock = RunClock::start();

@@ -5,11 +5,12 @@
 //! gets one block of load, which is just long enough for its share of the rolls still missing.
 
 use crate::cli::{ClusterArgs, LoadArgs, TopicArgs};
-use crate::commands::{CommandError, micros};
+use crate::clock::micros;
+use crate::commands::CommandError;
 use crate::{measure::window::WindowShape, report::roll::Mode};
 use seamlog::{Anticipation, TopicConfig};
-use seamlog_wire::units::parse_bytes;
-use std::{path::PathBuf, str::FromStr};
+use seamlog_wire::units::{parse_bytes, parse_duration, parse_millis};
+use std::{path::PathBuf, str::FromStr, time::Duration};
 
 /// The segment size of the mode without rolls.
 const HUGE_SEGMENT_BYTES: u64 = 1 << 30;
@@ -24,9 +25,9 @@ felt if the two cannot be told apart.
 
 Examples:
   loadgen roll --json roll.json --html roll.html
-  loadgen roll --rtt-ms 0,60 --rolls 30 --reactive-rolls 15 --no-rolls-s 2 --block-s 14
+  loadgen roll --rtt 0,60ms --rolls 30 --reactive-rolls 15 --no-rolls-time 2s --block 14s
   loadgen roll --topics 1000 --rate 1000
-  loadgen roll --rtt-ms as-is --anticipation at-open --placement sticky";
+  loadgen roll --rtt as-is --anticipation at-open --placement sticky";
 
 #[derive(clap::Args)]
 #[command(after_help = AFTER_HELP)]
@@ -38,18 +39,18 @@ pub struct RollArgs {
     pub html: Option<PathBuf>,
     /// The round trips to metad to measure at. Setting them needs a cluster from `seam dev up`;
     /// `as-is` measures any cluster as it is.
-    #[arg(long, value_name = "MS,MS,…", default_value = "0,20,60")]
-    pub rtt_ms: RoundTrips,
+    #[arg(long, value_name = "TIME,TIME,…", default_value = "0,20ms,60ms")]
+    pub rtt: RoundTrips,
     /// Instead, load this many topics whose segments all fill at the same moment, and compare their
     /// acks with those of as many topics that never roll. They share --rate.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100_000))]
-    #[arg(conflicts_with_all = ["html", "rtt_ms", "segment_bytes", "rolls", "reactive_rolls"])]
-    #[arg(conflicts_with_all = ["no_rolls_s", "block_s", "warm_up_s", "producers", "consumers"])]
+    #[arg(conflicts_with_all = ["html", "rtt", "segment_bytes", "rolls", "reactive_rolls"])]
+    #[arg(conflicts_with_all = ["no_rolls_time", "block", "warm_up", "producers", "consumers"])]
     pub topics: Option<u64>,
     /// With --topics: the time in which a segment fills. The load lasts five times as long.
-    #[arg(long, value_name = "S", default_value_t = 20, requires = "topics")]
-    #[arg(value_parser = clap::value_parser!(u64).range(2..=3600))]
-    pub segment_s: u64,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "20s")]
+    #[arg(requires = "topics")]
+    pub segment_time: Duration,
     /// Records a second, over all producers.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
     pub rate: u64,
@@ -65,19 +66,19 @@ pub struct RollArgs {
     reactive_rolls: Option<u64>,
     /// How long to measure the mode without rolls at each round trip. No claim about rolls uses its
     /// figures [default: as long as the anticipatory mode].
-    #[arg(long, value_name = "S")]
-    no_rolls_s: Option<f64>,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    no_rolls_time: Option<Duration>,
     /// The maximum length of a block of load, after which the next mode takes its turn. It must
-    /// hold --settle-ms and two rolls.
-    #[arg(long, value_name = "S", default_value_t = 7.5)]
-    block_s: f64,
+    /// hold --settle and two rolls.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "7500ms")]
+    block: Duration,
     /// The length of each block's first part, which is not measured.
-    #[arg(long, value_name = "MS", default_value_t = 500)]
-    pub settle_ms: u64,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "500ms")]
+    pub settle: Duration,
     /// Unmeasured load on the anticipatory topic at each round trip, in which the soft mark adapts.
     /// It should cover at least three rolls [default: three and a half].
-    #[arg(long, value_name = "S")]
-    warm_up_s: Option<f64>,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    warm_up: Option<Duration>,
     #[command(flatten)]
     pub load: LoadArgs,
     #[command(flatten)]
@@ -95,10 +96,10 @@ impl FromStr for RoundTrips {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let parse = |part: &str| match part.trim().parse() {
+        let parse = |part: &str| match parse_millis(part.trim()) {
             Ok(ms @ 0..=2_000) => Ok(Some(ms)),
             _ if text == "as-is" => Ok(None),
-            _ => Err("write as-is, or milliseconds up to 2000 such as 0,20,60"),
+            _ => Err("write as-is, or times up to 2s such as 0,20ms,60ms"),
         };
         Result::from_iter(text.split(',').map(parse)).map(RoundTrips)
     }
@@ -147,26 +148,26 @@ impl RollArgs {
         self.segment_bytes().saturating_mul(1_000_000) / bytes_per_s
     }
 
-    /// Returns `--warm-up-s`, or else the estimated time of three and a half rolls.
+    /// Returns `--warm-up`, or else the estimated time of three and a half rolls.
     pub(super) fn warm_up_us(&self) -> u64 {
-        self.warm_up_s.map_or(self.period_us() * 7 / 2, micros)
+        self.warm_up.map_or(self.period_us() * 7 / 2, micros)
     }
 
     /// Returns the part of a block that yields no measured rolls: the settling time, and the edges
     /// at which a roll's window does not fit. A reactive stall can lengthen that window.
     fn block_overhead_us(&self) -> u64 {
-        self.settle_ms * 1_000 + self.shape.len_us() * 3 / 2
+        micros(self.settle) + self.shape.len_us() * 3 / 2
     }
 
     /// Returns the number of rounds, at least 1, in which both rolling modes should get their
     /// rolls.
     pub(super) fn planned_rounds(&self) -> u64 {
-        let useful_us = micros(self.block_s).saturating_sub(self.block_overhead_us());
+        let useful_us = micros(self.block).saturating_sub(self.block_overhead_us());
         let rolls = self.rolls.max(self.required_rolls(Mode::Reactive));
         (rolls * self.period_us()).div_ceil(useful_us.max(1)).max(1)
     }
 
-    /// Returns the length, at most `--block-s`, of the block of `mode` in `round` (from 0), when
+    /// Returns the length, at most `--block`, of the block of `mode` in `round` (from 0), when
     /// the mode already has `measured` rolls. Returns `None` if the mode has all its rolls, or for
     /// `NoRolls` after the planned rounds.
     pub(super) fn block_us(&self, mode: Mode, round: u64, measured: u64) -> Option<u64> {
@@ -174,9 +175,9 @@ impl RollArgs {
         let missing = self.required_rolls(mode).saturating_sub(measured);
         let length_us = if mode == Mode::NoRolls && round < planned {
             let total_us = self
-                .no_rolls_s
+                .no_rolls_time
                 .map_or(self.rolls * self.period_us(), micros);
-            self.settle_ms * 1_000 + total_us / planned
+            micros(self.settle) + total_us / planned
         } else if missing == 0 {
             return None;
         } else if round < planned {
@@ -185,7 +186,7 @@ impl RollArgs {
             // Rolls come more slowly than estimated, so each extra round allows them more time.
             self.block_overhead_us() + missing * self.period_us() * (round - planned + 1)
         };
-        Some(length_us.min(micros(self.block_s)))
+        Some(length_us.min(micros(self.block)))
     }
 
     /// Estimates the length of all load at one round trip, including the warm-up.
@@ -207,16 +208,16 @@ impl RollArgs {
     pub(super) fn validate(&self) -> Result<(), CommandError> {
         let period_ms = self.period_us() / 1_000;
         let window_ms = self.shape.len_us() / 1_000;
-        let block_ms = micros(self.block_s) / 1_000;
+        let block_ms = micros(self.block) / 1_000;
         let problem = if period_ms < 2 * window_ms {
             format!(
                 "a segment fills in {period_ms} ms, which leaves no room for placebo windows \
                  beside the {window_ms} ms of a roll; raise --segment-bytes or lower --rate"
             )
-        } else if block_ms < self.settle_ms + 2 * period_ms {
+        } else if block_ms < micros(self.settle) / 1_000 + 2 * period_ms {
             format!(
                 "a block of {block_ms} ms holds fewer than two rolls, which come every \
-                 {period_ms} ms; raise --block-s or lower --segment-bytes"
+                 {period_ms} ms; raise --block or lower --segment-bytes"
             )
         } else {
             return Ok(());
@@ -232,18 +233,18 @@ mod tests {
     use clap::Parser;
 
     #[test]
-    fn round_trips_are_a_list_of_milliseconds_or_as_is() {
+    fn round_trips_are_a_list_of_times_or_as_is() {
         let parse = |text| RoundTrips::from_str(text).map(|all| all.0);
-        assert_eq!(parse("0,20,60"), Ok(vec![Some(0), Some(20), Some(60)]));
+        assert_eq!(parse("0,20ms,60ms"), Ok(vec![Some(0), Some(20), Some(60)]));
         assert_eq!(parse("as-is"), Ok(vec![None]));
-        for bad in ["", "20ms", "0,,20", "-1", "99999", "0,as-is"] {
+        for bad in ["", "20", "0,,20ms", "-1", "3s", "0,as-is"] {
             assert!(parse(bad).is_err(), "{bad}");
         }
     }
 
     #[test]
     fn a_short_run_keeps_its_anticipatory_rolls_and_extends_only_a_mode_that_lacks_some() {
-        let line = "loadgen roll --reactive-rolls 15 --no-rolls-s 2 --block-s 14";
+        let line = "loadgen roll --reactive-rolls 15 --no-rolls-time 2s --block 14s";
         let Cli::Roll(args) = Cli::parse_from(line.split(' ')) else {
             unreachable!()
         };

@@ -2,6 +2,8 @@
 //! returns one `<svg>` element. Lengths and positions are in SVG user units.
 
 pub mod close_up;
+pub mod course;
+mod file;
 pub mod growth;
 pub mod overview;
 pub mod percentiles;
@@ -59,11 +61,16 @@ impl Plot {
 
     /// Draws horizontal grid lines, and if `labelled` their durations at the left.
     fn latency_grid(&self, svg: &mut Svg, scale: Scale, labelled: bool) {
+        self.grid(svg, scale, labelled.then_some(tick_label));
+    }
+
+    /// Draws horizontal grid lines, and with `label` their values at the left.
+    fn grid(&self, svg: &mut Svg, scale: Scale, label: Option<fn(f64) -> String>) {
         for tick in scale.ticks() {
             let y = self.y(scale, tick);
             svg.line("grid", &[at(self.left, y), at(self.right, y)]);
-            if labelled {
-                svg.text("tick end", at(self.left - 8.0, y + 4.0), &tick_label(tick));
+            if let Some(label) = label {
+                svg.text("tick end", at(self.left - 8.0, y + 4.0), &label(tick));
             }
         }
     }

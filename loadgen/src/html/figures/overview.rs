@@ -1,10 +1,7 @@
 //! Draws the demo's picture: a few seconds of append latency with reactive and with anticipatory
 //! rolls, on one linear scale.
-//!
-//! The picture is a whole file with short lines, so that a repository can hold it. It brings its
-//! own background, because an image cannot know the colour of the page around it.
 
-use super::Plot;
+use super::{Plot, file};
 use crate::html::scale::Scale;
 use crate::html::svg::{Svg, WIDTH, at};
 use crate::report::roll::{Mode, Run};
@@ -14,22 +11,6 @@ const HEIGHT: f64 = 400.0;
 const PLOT_WIDTH: f64 = 456.0;
 /// The picture shows this much of the start of each mode's measured load.
 const SHOWN_MS: u64 = 6_000;
-const COLUMNS_MAX: usize = 100;
-const STYLE: &str = "<style>
-text { font: 15px system-ui, Helvetica, Arial, sans-serif; fill: #57606a; }
-path { fill: none; }
-.card { fill: #fff; stroke: #d0d7de; }
-.title { font-size: 21px; font-weight: 600; fill: #1d2229; }
-.name { font-size: 19px; font-weight: 600; fill: currentColor; }
-.reactive { color: #c2480f; }
-.anticipatory { color: #1769b5; }
-.trace { stroke: currentColor; stroke-width: 2.5; stroke-linejoin: round; }
-.grid { stroke: #e8eaed; }
-.axis { stroke: #8c959f; }
-.roll { stroke: #8c959f; stroke-dasharray: 3 5; }
-.end { text-anchor: end; }
-.middle { text-anchor: middle; }
-</style>";
 
 /// Returns the picture of `run` as a whole SVG file.
 pub fn draw(run: &Run) -> String {
@@ -71,24 +52,5 @@ pub fn draw(run: &Run) -> String {
         let points = plot.buckets(y, shown_us(mode), 0.0, found.series.bucket_ms as f64);
         svg.line(&format!("trace {colour}"), &points);
     }
-    let picture = svg.finish().replace("><", ">\n<");
-    let (opening, content) = picture.split_once('>').expect("an element");
-    let file = format!("{opening} xmlns=\"http://www.w3.org/2000/svg\">\n{STYLE}{content}");
-    file.lines().map(wrap).collect()
-}
-
-/// Breaks a line of markup where white space changes nothing: after a space, or within a path.
-fn wrap(line: &str) -> String {
-    let separator = if line.starts_with("<path") { 'L' } else { ' ' };
-    let mut out = String::new();
-    let mut columns = 0;
-    for piece in line.split_inclusive(separator) {
-        if columns + piece.len() > COLUMNS_MAX {
-            out = format!("{}\n ", out.trim_end());
-            columns = 1;
-        }
-        out += piece;
-        columns += piece.len();
-    }
-    out + "\n"
+    file::from_element(&svg.finish())
 }

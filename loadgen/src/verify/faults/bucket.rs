@@ -29,7 +29,7 @@ impl Drop for MovedFolder {
 }
 
 impl Attempt<'_> {
-    /// Renames the folder for `--pause-s`. Appends must go on meanwhile.
+    /// Renames the folder for `--pause`. Appends must go on meanwhile.
     pub(super) async fn lose_bucket(&mut self) -> Result<()> {
         let home = folder(self.lab)?;
         let aside = home.with_extension("away");

@@ -57,7 +57,7 @@ impl Attempt<'_> {
         moved.await
     }
 
-    /// Applies `fault` to the primary's disk for `--pause-s`, and heals it. Restarts the node after
+    /// Applies `fault` to the primary's disk for `--pause`, and heals it. Restarts the node after
     /// a failing disk, which takes it out of service.
     pub(super) async fn bad_disk(&mut self, fault: DiskFault) -> Result<()> {
         let primary = &self.aim_at_head().await?[0];

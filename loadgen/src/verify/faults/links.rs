@@ -1,4 +1,4 @@
-//! Network faults: cut links and lost packets. Each is healed after the hold time (`--pause-s`) or
+//! Network faults: cut links and lost packets. Each is healed after the hold time (`--pause`) or
 //! by the repair that follows every fault. The victim then rejoins a cluster that has continued
 //! without it. "The primary" is that of the loaded topic's head.
 

@@ -181,7 +181,7 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// Freezes the head's primary for `--pause-s`, and resumes it. Then `verify`, but not `soak`,
+    /// Freezes the head's primary for `--pause`, and resumes it. Then `verify`, but not `soak`,
     /// waits until its segment is sealed.
     pub(super) async fn pause_primary(&mut self) -> Result<()> {
         let primary = &self.aim_at_head().await?[0];
