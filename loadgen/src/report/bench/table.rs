@@ -107,10 +107,13 @@ pub fn describe(report: &RunReport, bench: &Bench) -> String {
         [share] => format!("Share {share}"),
         ref shares => count(shares.len() as u64, "share"),
     };
-    let mut readers = count(workload.consumers.into(), "consumer");
-    if workload.groups > 0 {
-        readers = count(workload.groups.into(), "group") + " and " + &readers;
-    }
+    let consumers = count(workload.consumers.into(), "consumer");
+    let groups = count(workload.groups.into(), "group");
+    let readers = match (workload.groups, workload.consumers) {
+        (0, _) => consumers,
+        (_, 0) => groups,
+        _ => format!("{groups} and {consumers}"),
+    };
     format!(
         "{subject} wrote values of {} to {} in {}, each with {readers}.",
         bytes_rough(report.config.record_bytes),
