@@ -1,6 +1,6 @@
 //! Pauses the readers until a backlog has built up, and times how they drain it under load.
 
-use super::{Settings, shared::Shared};
+use super::{Settings, busy::BusySince, shared::Shared};
 use crate::{progress, report::bench::Backlog};
 use seamlog_wire::units::bytes_rough;
 
@@ -26,6 +26,7 @@ pub async fn build_and_drain(shared: &Shared, settings: &Settings, rate_per_s: u
     let bytes = backlog() * record_bytes;
     let read_before = shared.meter.lock().read;
     let resumed_us = shared.clock.now_us();
+    let busy = BusySince::now();
     shared.reading.send_replace(true);
     let usual = rate_per_s as f64 * CAUGHT_UP_S * f64::from(workload.readers());
     let allowed = usual.max(wanted as f64 * (1.0 - workload.drain_ratio)) as u64;
@@ -44,6 +45,7 @@ pub async fn build_and_drain(shared: &Shared, settings: &Settings, rate_per_s: u
         build_s,
         drain_s,
         read_mib_per_s: read_bytes as f64 / f64::from(1 << 20) / drain_s,
+        busy_share: busy.share(0),
         drained: is_built && is_drained,
     }
 }

@@ -1,13 +1,12 @@
 //! Runs one closed or open loop, waits for its acks and deliveries, and returns its figures.
 
-use super::{Settings, backlog, pacer, sender::Sender, shared::Shared};
+use super::{Settings, backlog, busy::BusySince, pacer, sender::Sender, shared::Shared};
 use crate::environment::ProcessorTicks;
 use crate::measure::{schedule::due_times, window::Window};
 use crate::report::bench::Loop;
 use crate::target::TargetError;
 use parking_lot::Mutex;
 use std::sync::{Arc, atomic::Ordering::Relaxed};
-use std::time::Duration;
 use tokio::time::{sleep_until, timeout_at};
 
 /// The delay before an open loop's first record, in which the generator's thread starts.
@@ -34,16 +33,8 @@ pub struct Loops<'a> {
 
 /// The counters at the start of a loop.
 struct Begun {
-    at_us: u64,
-    busy: Vec<Duration>,
+    busy: BusySince,
     ticks: Option<ProcessorTicks>,
-}
-
-/// Returns how long each thread of the runtime has worked so far.
-fn busy_times() -> Vec<Duration> {
-    let metrics = tokio::runtime::Handle::current().metrics();
-    let workers = 0..metrics.num_workers();
-    Vec::from_iter(workers.map(|worker| metrics.worker_total_busy_duration(worker)))
 }
 
 impl Loops<'_> {
@@ -117,8 +108,7 @@ impl Loops<'_> {
         meter.overdue = 0;
         meter.measured = Default::default();
         Begun {
-            at_us: self.shared.clock.now_us(),
-            busy: busy_times(),
+            busy: BusySince::now(),
             ticks: ProcessorTicks::now(),
         }
     }
@@ -126,10 +116,7 @@ impl Loops<'_> {
     /// Call it when the last record is sent. The generator has spent `sending_us` on the records.
     async fn finish(&self, begun: Begun, sending_us: u64) -> Loop {
         let shared = &self.shared;
-        let took_us = shared.clock.now_us() - begun.at_us;
-        let workers = busy_times().into_iter().zip(begun.busy);
-        let workers_us = workers.map(|(now, before)| (now - before).as_micros() as u64);
-        let busy_us = workers_us.fold(sending_us, u64::max);
+        let busy_share = begun.busy.share(sending_us);
         let ticks = ProcessorTicks::now().zip(begun.ticks);
 
         // Each append has an outcome within its deadline, which a quota can extend.
@@ -148,7 +135,7 @@ impl Loops<'_> {
             overdue: meter.overdue,
             append: meter.measured.append.take(),
             tail: meter.measured.tail.take(),
-            busy_share: (busy_us as f64 / took_us.max(1) as f64).min(1.0),
+            busy_share,
             steal_share: ticks.map(|(after, before)| after.steal_share_since(before)),
             ..Loop::default()
         }

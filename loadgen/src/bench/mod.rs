@@ -5,6 +5,7 @@
 //! check them. `course` runs the `loops`, while `marks` watches the cluster.
 
 mod backlog;
+mod busy;
 mod course;
 pub mod ledger;
 mod loops;
@@ -77,6 +78,8 @@ pub async fn run(
     }
     let topics = topics::prepare(target, &names, &settings.config, settings.write_to_existing);
     let topics = topics.await?;
+    let longest = settings.payloads.iter().map(Bytes::len).max();
+    topics::require_room(&topics, HEADER_BYTES + longest.unwrap_or(0))?;
 
     activity::set("waiting for the producers and the readers to start");
     // Random numbers tell this run's records from those of other runs in an existing topic.

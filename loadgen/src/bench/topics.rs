@@ -51,6 +51,21 @@ pub async fn prepare(
     Ok(topics)
 }
 
+/// Fails if one of the `topics` refuses a value of this size.
+pub fn require_room(topics: &[Topic], value_bytes: usize) -> Result<(), CommandError> {
+    for Topic { info, .. } in topics {
+        let limit = info.config.max_record_bytes;
+        if value_bytes >= limit as usize {
+            return Err(CommandError::Arguments(format!(
+                "a value has {value_bytes} bytes, but topic {} takes {limit} for a whole record; \
+                 send smaller ones, or use an existing topic with a higher --max-record-bytes",
+                info.name
+            )));
+        }
+    }
+    Ok(())
+}
+
 async fn open(
     target: &ClusterTarget,
     name: &str,

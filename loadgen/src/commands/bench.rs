@@ -216,6 +216,8 @@ impl BenchArgs {
             ranges: own.ranges,
             ..self.topic.config(self.segment_bytes)
         };
+        let validated = config.validate();
+        validated.map_err(|error| WorkloadError::Invalid(error.to_string()))?;
         let index = self.share.map_or(0, |share| share.index);
         Ok(Settings {
             share: self.run.clone().zip(self.share),

@@ -32,6 +32,7 @@ fn panels(bench: &Bench) -> Vec<Panel> {
     let line = |value: &dyn Fn(&Point) -> Option<f64>| Vec::from_iter(points.iter().map(value));
     let mib_per_s = |point: &Point| point.per_s(point.acked_bytes) / MIB;
     let [first_rate, last_rate] = ends.each_ref().map(mib_per_s);
+    let [first_acks, last_acks] = ends.each_ref().map(|it| it.per_s(it.acked));
     let [first_p50, last_p50] = ends.map(|it| duration(it.append.summary().p50_us));
     let acks = Vec::from_iter(points.iter().map(|point| point.append.summary()));
     let nonzero = |us: u64| (us > 0).then_some(us as f64);
@@ -39,7 +40,10 @@ fn panels(bench: &Bench) -> Vec<Panel> {
         Panel {
             name: "write rate",
             colour: "rate",
-            caption: format!("It goes from {first_rate:.1} to {last_rate:.1} MiB/s."),
+            caption: format!(
+                "It goes from {first_rate:.1} to {last_rate:.1} MiB/s, or from {first_acks:.0} to \
+                 {last_acks:.0} records/s."
+            ),
             lines: vec![line(&|point| Some(mib_per_s(point)))],
             is_latency: false,
             label: |mib| format!("{} MiB/s", (mib * 1e4).round() / 1e4),

@@ -27,8 +27,7 @@ pub(super) fn judge(bench: &Bench, machine: &Environment) -> Vec<JudgedClaim> {
         Pace::Search { p99_us, .. } => rate_found(&bench.search, p99_us),
         Pace::Skipped | Pace::QuarterOfClosed | Pace::Fixed(_) => rate_sustained(open),
     });
-    let own_limit = limit_of_our_own(open.busy_share);
-    claims.extend(open.backlog.map(|it| drained(it).excused_by(own_limit)));
+    claims.extend(open.backlog.map(drained));
     let stalls = |bare| no_stalls(open.append.summary(), bare, open.steal_share);
     claims.extend(bench.bare_syncs.map(stalls));
     claims
@@ -38,11 +37,13 @@ fn limit_of_our_own(busy_share: f64) -> Option<String> {
     (busy_share > BUSY_SHARE_MAX).then(|| "loadgen itself was the bottleneck".to_owned())
 }
 
-/// Claims that loadgen had time to spare in both loops, and in the trial that ended a search.
+/// Claims that loadgen had time to spare in both loops, in a drain, and at a search's upper bound.
 fn has_headroom(bench: &Bench) -> JudgedClaim {
     let missed = bench.search.iter().filter(|step| !step.kept);
     let bound = missed.min_by_key(|step| step.rate_per_s);
+    let drain = bench.open.as_ref().and_then(|open| open.backlog);
     let shares = [
+        ("the drain", drain.map(|it| it.busy_share)),
         (
             "the closed loop",
             bench.closed.as_ref().map(|it| it.busy_share),
@@ -102,6 +103,7 @@ fn drained(backlog: Backlog) -> JudgedClaim {
         backlog.read_mib_per_s
     );
     JudgedClaim::new("backlog_drained", backlog.drained, evidence)
+        .excused_by(limit_of_our_own(backlog.busy_share))
 }
 
 /// Claims that the p99.9 of `ours` is at most ten times its median, or twice that of `bare`.

@@ -95,6 +95,7 @@ fn add_loop(sum: &mut Loop, part: &Loop) {
         own.build_s = own.build_s.max(theirs.build_s);
         own.drain_s = own.drain_s.max(theirs.drain_s);
         own.read_mib_per_s = read_mib / own.drain_s;
+        own.busy_share = own.busy_share.max(theirs.busy_share);
         own.drained &= theirs.drained;
     }
 }

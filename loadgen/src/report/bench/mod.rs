@@ -113,6 +113,8 @@ pub struct Backlog {
     pub drain_s: f64,
     /// The rate of all readers in that time.
     pub read_mib_per_s: f64,
+    /// The share of that time, 0 to 1, in which loadgen's busiest thread had work.
+    pub busy_share: f64,
     /// Whether the backlog reached its size, and the readers then caught up.
     pub drained: bool,
 }
