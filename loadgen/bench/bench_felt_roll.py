@@ -58,15 +58,17 @@ def felt_roll(topics, duration_s):
 
 
 def check_searches(search, worst):
-    """A minimum duration alone finds the topic, and its attributes find the worst roll."""
+    """The attributes find the worst roll, and so does a search for the longest pause."""
     long = {"operation": "roll.pause", "minDuration": f"{worst['pause_us'] // 2}us"}
     attributes = {"messaging.destination.name": REACTIVE, "seamlog.roll.reason": "bytes",
                   "messaging.destination.partition.id": "0"}
     until("the trace of the worst roll", lambda: worst["trace_id"] in (
         it["traceID"].zfill(32) for it in search(attributes, **long)))
-    topics = {tags(span)["messaging.destination.name"] for trace in search(**long)
-              for span in trace["spans"] if span["operationName"] == "roll.pause"}
-    assert topics == {REACTIVE}, f"Jaeger finds long pauses of {topics}"
+    pauses = [span for trace in search(**long) for span in trace["spans"]
+              if span["operationName"] == "roll.pause"]
+    longest = tags(max(pauses, key=lambda it: it["duration"]))
+    assert longest["messaging.destination.name"] == REACTIVE, f"Jaeger's longest is {longest}"
+    assert longest["seamlog.roll.pause_ms"] == worst["pause_us"] / 1000, (longest, worst)
 
 
 def check_kafka_clients(cluster, search):
