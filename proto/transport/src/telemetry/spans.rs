@@ -107,7 +107,9 @@ impl OpenSpan {
     }
 
     pub fn end_at(mut self, at: Instant) {
-        self.span.end_with_timestamp(wall(at));
+        // Jaeger warns of a negative duration if a span ends at its start.
+        let end = wall(at) + Duration::from_nanos(1);
+        self.span.end_with_timestamp(end);
     }
 
     pub fn end(self) {

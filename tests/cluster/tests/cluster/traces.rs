@@ -223,6 +223,7 @@ async fn exports_take_tls_and_headers_and_a_bad_collector_stops_nothing() -> any
     let produce = |settings: &[(&str, &str)]| {
         let mut command = cluster.command("produce events --trace-share 1");
         command.env("OTEL_EXPORTER_OTLP_ENDPOINT", &url);
+        command.env("OTEL_BSP_MAX_QUEUE_SIZE", "99999999999999");
         command.env("OTEL_EXPORTER_OTLP_CERTIFICATE", &cert);
         command.env("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE", &cert);
         command.env("OTEL_EXPORTER_OTLP_CLIENT_KEY", &key);
@@ -253,8 +254,9 @@ async fn exports_take_tls_and_headers_and_a_bad_collector_stops_nothing() -> any
         ("PROTOCOL", "udp", "set grpc or http/protobuf"),
         ("TRACES_ENDPOINT", "not a URL", "like https://host:4317"),
         ("CLIENT_KEY", "/absent", "cannot read /absent"),
+        ("HEADERS", "secret", "like name=value"),
         // The system's CAs do not know this collector.
-        ("CERTIFICATE", "", " lost"),
+        ("CERTIFICATE", "", &url),
     ] {
         assert_contains(&produce(&[(name, value)]), &[warning]);
     }
@@ -318,6 +320,6 @@ fn assert_tree(trace: &[ExportedSpan], root: &str, service: &str) {
             _ => root,
         };
         assert_eq!(parents(trace, span), [parent], "{span:?}");
-        assert!(span.start_time_unix_nano <= span.end_time_unix_nano);
+        assert!(span.start_time_unix_nano < span.end_time_unix_nano);
     }
 }

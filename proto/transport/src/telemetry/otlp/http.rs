@@ -45,6 +45,10 @@ async fn post(collector: Collector, request: Request<Bytes>) -> Result<Response<
         hyper::client::conn::http1::handshake(collector.dial().await?).await?;
     let _connection = AbortOnDropHandle::new(Handle::current().spawn(connection));
     let (head, body) = sender.send_request(request).await?.into_parts();
+    let kind = head.headers.get("content-type");
+    if head.status.is_success() && kind.is_some_and(|it| it.as_bytes().starts_with(b"text/html")) {
+        return Err("a web page has answered in place of a collector".into());
+    }
     let body = Limited::new(body, ANSWER_BYTES).collect().await?;
     Ok(Response::from_parts(head, body.to_bytes()))
 }

@@ -45,7 +45,7 @@ impl Export {
         // The default sampler follows a span's parent, and the environment for new traces.
         let provider = SdkTracerProvider::builder()
             .with_resource(resource)
-            .with_span_processor(queue::Queue::new(exporter))
+            .with_span_processor(queue::Queue::new(exporter, endpoint))
             .build();
         opentelemetry::global::set_tracer_provider(provider.clone());
         (Some(Export(provider)), fault)
@@ -73,6 +73,11 @@ fn setting(name: &str) -> Option<String> {
 
 /// The library reads the variables for the headers and the compression itself.
 fn exporter(endpoint: &str) -> Result<SpanExporter, Failure> {
+    // The library would skip a malformed header in silence.
+    let is_malformed = |header: &str| !header.trim().is_empty() && !header.contains('=');
+    if setting("HEADERS").is_some_and(|all| all.split(',').any(is_malformed)) {
+        return Err("write OTEL_EXPORTER_OTLP_HEADERS like name=value,other=value".into());
+    }
     let builder = SpanExporter::builder();
     match setting("PROTOCOL").as_deref() {
         None | Some("grpc") => {

@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 
 /// The default of `OTEL_BSP_MAX_QUEUE_SIZE`.
 const QUEUE_SPANS: usize = 2048;
+/// The library allocates the whole queue at once, with about 370 bytes for each span.
+const MAX_QUEUE_SPANS: usize = 1 << 17;
 const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
 static WAITING: AtomicUsize = AtomicUsize::new(0);
@@ -42,13 +44,17 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    /// Takes the exporter, or the reason why there is none.
-    pub fn new(exporter: Result<opentelemetry_otlp::SpanExporter, String>) -> Queue {
+    /// Takes the exporter to `endpoint`, or the reason why there is none.
+    pub fn new(
+        exporter: Result<opentelemetry_otlp::SpanExporter, String>,
+        endpoint: &str,
+    ) -> Queue {
         let max_spans = set("OTEL_BSP_MAX_QUEUE_SIZE").and_then(|it| it.parse().ok());
-        let max_spans = max_spans.unwrap_or(QUEUE_SPANS);
+        let max_spans = max_spans.unwrap_or(QUEUE_SPANS).min(MAX_QUEUE_SPANS);
         let config = BatchConfigBuilder::default().with_max_queue_size(max_spans);
         let exporter = CountingExporter {
             exporter,
+            collector: endpoint.rsplit('@').next().unwrap_or_default().to_owned(),
             warned: Mutex::default(),
         };
         let builder = BatchSpanProcessor::builder(exporter).with_batch_config(config.build());
@@ -85,6 +91,8 @@ impl SpanProcessor for Queue {
 #[derive(Debug)]
 struct CountingExporter {
     exporter: Result<opentelemetry_otlp::SpanExporter, String>,
+    /// The endpoint, without any user name and password.
+    collector: String,
     /// The time of the last warning, and the count of lost spans that it named.
     warned: Mutex<Option<(Instant, u64)>>,
 }
@@ -98,6 +106,7 @@ impl CountingExporter {
             *warned = Some((Instant::now(), lost));
             tracing::warn!(
                 lost,
+                collector = self.collector,
                 why,
                 "spans are lost; check the collector and OTEL_EXPORTER_OTLP_*"
             );
