@@ -32,7 +32,8 @@ impl DirectFile {
     /// Writes `pieces` back to back at the byte position `offset`. Returns false if the file system
     /// refuses their alignment; the caller must then write them through the page cache.
     pub fn write(&self, pieces: &[IoSlice<'_>], offset: u64) -> io::Result<bool> {
-        let is_aligned = |it: &IoSlice<'_>| (it.as_ptr().addr() | it.len()) % ALIGNMENT == 0;
+        let is_aligned =
+            |it: &IoSlice<'_>| (it.as_ptr().addr() | it.len()).is_multiple_of(ALIGNMENT);
         let written = match pieces.iter().all(is_aligned) {
             true => write_pieces(&self.0, &mut pieces.to_vec(), offset),
             false => self.write_copy(pieces, offset),

@@ -62,7 +62,9 @@ pub fn unlink_in_steps(
     name: &str,
     unlink: impl FnOnce() -> io::Result<()>,
 ) -> io::Result<()> {
-    let is_large = disk.stamp(name).is_ok_and(|it| it.bytes > STEP_BYTES as u64);
+    let is_large = disk
+        .stamp(name)
+        .is_ok_and(|it| it.bytes > STEP_BYTES as u64);
     let old = is_large.then(|| disk.open(name));
     unlink()?;
     if let Some(Ok(old)) = old {
