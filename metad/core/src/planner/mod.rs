@@ -187,8 +187,11 @@ impl Machine for Planner {
             self.copies.note_input(None);
         }
         self.count_copies(cx);
+        // A late leader starts the last round's moves first, so that a new round finds them booked.
+        self.start_moves(cx);
         if now >= self.next_tick {
             self.tick(cx);
+            self.start_moves(cx);
         }
         self.out.schedule.wake_due(now);
         self.reconcile_step(cx);
@@ -203,8 +206,13 @@ impl Machine for Planner {
             .next_proposal_timeout(&self.timing)
             .map(|(at, _)| at);
         let wakeup = self.out.schedule.next_wakeup();
-        let timers = [timeout, wakeup, self.next_step, self.copies.next_step()];
-        let earliest = timers.into_iter().flatten().fold(periodic, Tick::min);
+        let steps = [
+            self.next_step,
+            self.copies.next_step(),
+            self.balance.next_start(),
+        ];
+        let timers = steps.into_iter().chain([timeout, wakeup]);
+        let earliest = timers.flatten().fold(periodic, Tick::min);
         self.leads.then_some(earliest)
     }
 }
@@ -278,18 +286,20 @@ impl Planner {
             .advance(cx, &self.nodes, &self.copies, &self.bucket, &mut self.out);
         if self.balance.starts_round(cx) {
             let movable = self.nodes.refresh_loads(cx);
-            let nodes = &self.nodes;
-            let rolls = &mut self.rolls;
-            let out = &mut self.out;
-            for step in self.balance.choose(cx, nodes, rolls, out, &movable) {
-                rolls.start_move(cx, out, step);
-            }
+            self.balance
+                .choose(cx, &self.nodes, &self.rolls, &self.out, &movable);
         }
         let heads_move = self.balance.is_moving(cx, &self.nodes);
         let object_changes = self.bucket.object_changes(cx, &self.copies);
         self.copies
             .tick(cx, &self.nodes, &mut self.out, heads_move, object_changes);
         self.rolls.propose_timings(cx, &mut self.out);
+    }
+
+    fn start_moves(&mut self, cx: Context<'_>) {
+        while let Some(step) = self.balance.take_due(cx, &self.nodes, &self.out) {
+            self.rolls.start_move(cx, &mut self.out, step);
+        }
     }
 
     /// Drops the entries of segments that are no longer planned, ready or open.

@@ -33,6 +33,26 @@ pub(in crate::planner) enum Move {
     Release(SegmentId),
 }
 
+/// Returns false if the topic, another roll or a fault forbids a move of the head `id`.
+pub(super) fn may_move(cx: Context<'_>, nodes: &Nodes, out: &Outbox, id: SegmentId) -> bool {
+    let head = cx.meta.record(id);
+    let config = cx.meta.config_of(head);
+    config.placement != Placement::RoundRobin
+        && config.anticipation != Anticipation::Off
+        && config.quorum() == head.quorum()
+        && head.roll_requested == 0
+        && head.recovery.is_none()
+        && !cx.meta.primary_restarted(head)
+        && are_well(cx, nodes, &head.replicas)
+        && !out.is_proposed(&Subject::CandidateAfter(id))
+        && !out.is_proposed(&Subject::RequestRoll(id))
+}
+
+pub(super) fn are_well(cx: Context<'_>, nodes: &Nodes, replicas: &[NodeId]) -> bool {
+    let is_well = |id: &NodeId| nodes.is_usable(cx, *id) && !nodes.suspects().contains(id);
+    replicas.iter().all(is_well)
+}
+
 /// The state of one round.
 pub(super) struct Chooser<'a> {
     cx: Context<'a>,
@@ -114,30 +134,15 @@ impl<'a> Chooser<'a> {
         (gain >= self.margin).then(|| u128::from(gain) * u128::from(rate))
     }
 
-    /// Returns the range's head, unless its topic, another roll or a fault forbids a move, or its
-    /// primary may start no more rolls in this round.
+    /// Returns the range's head if it may move, unless its primary may start no more rolls in this
+    /// round.
     fn free_head(&mut self, range: RangeId) -> Option<SegmentId> {
         let cx = self.cx;
-        let id = self.cx.meta.ranges.get(&range)?.head?;
-        let head = cx.meta.record(id);
-        let config = cx.meta.config_of(head);
-        let is_well =
-            |id: &NodeId| self.nodes.is_usable(cx, *id) && !self.nodes.suspects().contains(id);
-        let free_turns = || {
-            self.rolls
-                .free_turns(cx, head.primary())
-                .min(MOVES_PER_PRIMARY)
-        };
-        let is_free = config.placement != Placement::RoundRobin
-            && config.anticipation != Anticipation::Off
-            && config.quorum() == head.quorum()
-            && head.roll_requested == 0
-            && head.recovery.is_none()
-            && !cx.meta.primary_restarted(head)
-            && head.replicas.iter().all(is_well)
-            && !self.out.is_proposed(&Subject::CandidateAfter(id))
-            && !self.out.is_proposed(&Subject::RequestRoll(id))
-            && *self.turns.entry(head.primary()).or_insert_with(free_turns) > 0;
+        let id = cx.meta.ranges.get(&range)?.head?;
+        let primary = cx.meta.record(id).primary();
+        let free_turns = || self.rolls.free_turns(cx, primary).min(MOVES_PER_PRIMARY);
+        let is_free = may_move(cx, self.nodes, self.out, id)
+            && *self.turns.entry(primary).or_insert_with(free_turns) > 0;
         is_free.then_some(id)
     }
 

@@ -2,10 +2,11 @@
 //! and the rolls.
 //!
 //! A move is an ordinary roll whose candidate this part has placed, so it copies nothing. `choice`
-//! finds the moves that are worth it, and `credits` bounds their number.
+//! finds the moves that are worth it, `credits` bounds their number, and `starts` spreads them.
 
 mod choice;
 mod credits;
+mod starts;
 
 pub(super) use choice::Move;
 
@@ -13,6 +14,7 @@ use super::{Context, Nodes, Outbox, Rolls};
 use choice::Chooser;
 use credits::Credits;
 use seamlog_wire::{RangeId, Tick};
+use starts::Starts;
 
 /// The time between two rounds. Ticks start the rounds, and may come a little early.
 const ROUND_MS: u64 = 900;
@@ -33,6 +35,7 @@ const COPIES_WAIT_MAX_MS: u64 = 600_000;
 pub(super) struct Balance {
     next_round: Tick,
     credits: Credits,
+    starts: Starts,
     /// The next round skips this many heads, which the rounds before could not move.
     tried: usize,
     /// The first and the latest move of the newest series.
@@ -49,7 +52,7 @@ impl Balance {
         is_due
     }
 
-    /// Returns the moves to start now among the `movable` ranges, and pays for them.
+    /// Chooses the moves of a round among the `movable` ranges, and pays for them.
     pub fn choose(
         &mut self,
         cx: Context<'_>,
@@ -57,13 +60,13 @@ impl Balance {
         rolls: &Rolls,
         out: &Outbox,
         movable: &[RangeId],
-    ) -> Vec<Move> {
+    ) {
         if !cx.timing.balance {
-            return Vec::new();
+            return;
         }
         self.credits.update(cx, nodes);
         if movable.is_empty() || self.credits.awaits_joins() || self.credits.left() == 0 {
-            return Vec::new();
+            return;
         }
         let margin_percent = match self.moved {
             Some((_, latest)) if cx.now < latest.after_ms(FOLLOW_MS) => FOLLOW_MARGIN_PERCENT,
@@ -75,7 +78,16 @@ impl Balance {
             self.credits.spend(moves.len());
             self.moved = Some((self.series_began(cx).unwrap_or(cx.now), cx.now));
         }
-        moves
+        self.starts.schedule(cx, moves);
+    }
+
+    /// Returns the next chosen move whose start is due.
+    pub fn take_due(&mut self, cx: Context<'_>, nodes: &Nodes, out: &Outbox) -> Option<Move> {
+        self.starts.take_due(cx, nodes, out)
+    }
+
+    pub fn next_start(&self) -> Option<Tick> {
+        self.starts.next_at()
     }
 
     /// Returns when the running series of moves began, if there is one.

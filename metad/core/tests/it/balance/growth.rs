@@ -22,6 +22,46 @@ fn three_nodes_become_nine_within_seconds_and_then_nothing_moves() {
     }
 }
 
+/// Runs a growth in steps of 20 ms, until the first head has moved.
+fn at_the_first_move() -> World {
+    let (mut world, _) = running(3, AMPLE, 24);
+    world.add_nodes(6, AMPLE);
+    world.run(2);
+    while world.moves.is_empty() {
+        world.beat_after_ms(20);
+    }
+    world
+}
+
+/// Regression: twelve heads moved in the same instant, and the writers of all ranges felt that.
+#[test]
+fn the_moves_of_a_round_start_one_after_the_other() {
+    let mut world = at_the_first_move();
+    for moves in 1..12 {
+        assert_eq!(world.moves.len(), moves);
+        world.beat_after_ms(60);
+    }
+}
+
+#[test]
+fn a_waiting_move_is_dropped_if_its_topic_or_its_new_nodes_go() {
+    let delete = |world: &mut World| {
+        let name = world.meta.topics().next().unwrap().name;
+        world.admin(AdminChange::DeleteTopic { name, id: None });
+    };
+    let drain = |world: &mut World| {
+        for node in (4..=9).map(NodeId) {
+            world.admin(AdminChange::DrainNode { node, drain: true });
+        }
+    };
+    for change in [delete, drain] {
+        let mut world = at_the_first_move();
+        change(&mut world);
+        (0..11).for_each(|_| world.beat_after_ms(60));
+        assert_eq!(world.moves.len(), 1);
+    }
+}
+
 #[test]
 fn a_node_that_returns_gets_heads_back() {
     for nodes in [3, 4, 9] {

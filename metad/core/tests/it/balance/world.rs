@@ -233,6 +233,12 @@ impl World {
         }
     }
 
+    /// Lets some time pass, after which each node sends a heartbeat without a load report.
+    pub fn beat_after_ms(&mut self, ms: u64) {
+        self.now = self.now.after_ms(ms);
+        (1..=self.nodes.len() as u32).for_each(|id| self.heartbeat(id, None));
+    }
+
     /// Sends a heartbeat with its inventory.
     pub fn heartbeat(&mut self, id: u32, load: Option<LoadReport>) {
         let lagging = self.nodes.iter().filter(|(_, it)| it.lags);
