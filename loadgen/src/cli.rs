@@ -106,6 +106,13 @@ pub struct PictureArgs {
     pub svg: Option<PathBuf>,
 }
 
+impl PictureArgs {
+    /// Returns the chosen files, together with that of the report.
+    pub fn and<'a>(&'a self, json: &'a Option<PathBuf>) -> impl Iterator<Item = &'a PathBuf> {
+        [json, &self.html, &self.svg].into_iter().flatten()
+    }
+}
+
 /// The settings of the topics that a run creates.
 #[derive(Args)]
 pub struct TopicArgs {

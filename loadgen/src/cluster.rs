@@ -14,6 +14,7 @@ use seamlog::{GroupAdminError, ProducerBuilder};
 use seamlog_wire::units::parse_duration;
 use std::time::{Duration, Instant};
 use std::{fmt::Display, ops::Range, sync::Arc};
+use tokio::sync::watch;
 
 /// The admin calls that a run has in flight while it creates or deletes many things.
 pub(crate) const CALLS_MAX: usize = 16;
@@ -46,14 +47,21 @@ impl ProducerArgs {
     }
 }
 
+/// A topic that a run has created. It has no id while the outcome of its creation is unknown.
+struct OwnTopic {
+    name: String,
+    id: Option<u64>,
+}
+
 /// A client of a cluster. It remembers the topics and groups that it creates, to delete them later.
 #[derive(Clone)]
 pub struct ClusterTarget {
     pub client: seamlog::Client,
     pub producer: ProducerArgs,
-    /// The topics that this value and its clones have created and not yet deleted. A topic whose
-    /// creation failed with an unknown outcome is listed too.
-    created: Arc<Mutex<Vec<String>>>,
+    /// Becomes true at Ctrl-C. A load that subscribes to it can end early, and still report.
+    pub stop: watch::Sender<bool>,
+    /// The topics that this value and its clones have created and not yet deleted.
+    created: Arc<Mutex<Vec<OwnTopic>>>,
     /// The consumer groups that the run has made.
     groups: Arc<Mutex<Vec<String>>>,
 }
@@ -63,6 +71,7 @@ impl ClusterTarget {
         ClusterTarget {
             client,
             producer,
+            stop: watch::Sender::new(false),
             created: Arc::default(),
             groups: Arc::default(),
         }
@@ -70,7 +79,7 @@ impl ClusterTarget {
 
     /// Returns the names of the topics that were created and not yet deleted, oldest first.
     pub fn created_topics(&self) -> Vec<String> {
-        self.created.lock().clone()
+        Vec::from_iter(self.created.lock().iter().map(|it| it.name.clone()))
     }
 
     /// Calls [`Self::delete_topic`] for each created topic.
@@ -78,6 +87,14 @@ impl ClusterTarget {
         let delete = |topic: String| async move { self.delete_topic(&topic).await };
         let topics = stream::iter(self.created_topics());
         topics.for_each_concurrent(CALLS_MAX, delete).await;
+    }
+
+    /// Returns the id of the topic with this name, if there is one.
+    pub async fn topic_id(&self, topic: &str) -> Result<Option<u64>, TargetError> {
+        match self.client.admin().describe_topic(topic).await {
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(None),
+            found => Ok(Some(found.map_err(failed("describing", topic))?.id)),
+        }
     }
 
     /// Notes a group with a new name, which the run's members are about to create.
@@ -97,13 +114,22 @@ impl ClusterTarget {
         groups.for_each_concurrent(CALLS_MAX, delete).await;
     }
 
-    /// Deletes a created topic. If that fails, prints a message and keeps the topic on the list.
+    /// Deletes a created topic, unless somebody has put another one in its place. If that fails,
+    /// prints a message and keeps the topic on the list.
     pub async fn delete_topic(&self, topic: &str) {
-        match self.client.admin().delete_topic(topic).await {
+        let admin = self.client.admin();
+        let id_of = |own: &OwnTopic| own.id.filter(|_| own.name == topic);
+        let own_id = self.created.lock().iter().find_map(id_of);
+        let deleted = match admin.describe_topic(topic).await {
+            Ok(found) if own_id.is_some_and(|id| id != found.id) => Ok(()),
+            Ok(_) => admin.delete_topic(topic).await,
+            Err(error) => Err(error),
+        };
+        match deleted {
             Err(error) if error.code() != Some(ErrorCode::UnknownTopic) => {
                 eprintln!("loadgen: {error}; run `seam topic delete {topic} --yes`");
             }
-            _ => self.created.lock().retain(|other| other != topic),
+            _ => self.created.lock().retain(|own| own.name != topic),
         }
     }
 }
@@ -120,19 +146,20 @@ impl Target for ClusterTarget {
     async fn create_topic(&self, topic: &str, config: &TopicConfig) -> Result<(), TargetError> {
         let admin = self.client.admin();
         // The topic may also exist after an interruption or an indeterminate error.
-        self.created.lock().push(topic.to_owned());
+        let name = topic.to_owned();
+        self.created.lock().push(OwnTopic { name, id: None });
         let created = admin.create_topic(topic, config.clone()).await;
+        let mut all = self.created.lock();
         if matches!(&created, Err(error) if error.certainty() == Certainty::Definite) {
-            self.created.lock().retain(|other| other != topic);
+            all.retain(|own| own.name != topic);
+        } else if let Some(own) = all.iter_mut().rfind(|own| own.name == topic) {
+            own.id = created.as_ref().ok().map(|info| info.id);
         }
         created.map(drop).map_err(failed("creating", topic))
     }
 
     async fn topic_exists(&self, topic: &str) -> Result<bool, TargetError> {
-        match self.client.admin().describe_topic(topic).await {
-            Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(false),
-            found => found.map(|_| true).map_err(failed("describing", topic)),
-        }
+        Ok(self.topic_id(topic).await?.is_some())
     }
 
     async fn producer(

@@ -26,6 +26,7 @@ pub mod record;
 pub mod report;
 pub mod rolls;
 pub mod rtt;
+mod signals;
 pub mod target;
 pub mod verify;
 pub mod workload;

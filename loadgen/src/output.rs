@@ -1,7 +1,7 @@
 //! Writes a run's report, page and picture to the terminal and to files.
 
 use crate::{cli::PictureArgs, html, report::contract::RunReport};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -49,13 +49,39 @@ pub fn draw(pictures: &PictureArgs, report: &RunReport) -> Result<()> {
     Ok(())
 }
 
-/// Creates an output file if needed, so that a bad path fails before the run and not after it.
+/// Works like [`prepare_outputs`] for a single file.
 pub fn ensure_writable(path: &Option<PathBuf>) -> Result<()> {
-    let Some(path) = path.as_ref().filter(|path| *path != Path::new(STDOUT)) else {
-        return Ok(());
-    };
-    let file = fs::File::options().create(true).append(true).open(path);
-    file.map(drop).context(format!("cannot write {path:?}"))
+    prepare_outputs([], path)
+}
+
+/// Fails if loadgen cannot write one of `outputs`, or if that would replace an input or another
+/// output. A bad path thus fails before the run and not after it. It changes no file.
+pub fn prepare_outputs<'a>(
+    inputs: impl IntoIterator<Item = &'a PathBuf>,
+    outputs: impl IntoIterator<Item = &'a PathBuf>,
+) -> Result<()> {
+    let mut taken = Vec::from_iter(inputs.into_iter().flat_map(fs::canonicalize));
+    for path in outputs.into_iter().filter(|it| *it != Path::new(STDOUT)) {
+        let is_new = fs::symlink_metadata(path).is_err();
+        let file = fs::File::options().create(true).append(true).open(path);
+        let is_device = !file
+            .context(format!("cannot write {path:?}"))?
+            .metadata()?
+            .is_file();
+        if is_device {
+            continue;
+        }
+        let real = fs::canonicalize(path)?;
+        if is_new {
+            fs::remove_file(path)?;
+        }
+        ensure!(
+            !taken.contains(&real),
+            "{path:?} is named twice; choose another file"
+        );
+        taken.push(real);
+    }
+    Ok(())
 }
 
 pub fn write(path: &Path, text: &str) -> Result<()> {

@@ -5,20 +5,19 @@ use crate::cli::{Cli, ClusterArgs};
 use crate::commands::{
     CommandError, bench, demo, merge, reads, repair, replay, roll, soak, tenants,
 };
-use crate::output::{draw, ensure_writable, publish, write, write_json};
+use crate::output::{draw, ensure_writable, prepare_outputs, publish, write, write_json};
 use crate::report::contract::{Environment, RunReport};
 use crate::report::{
     self, demo_screen, demo_verdict::DemoVerdict, ratio, roll_table, verify_table,
 };
 use crate::verify::{FaultTarget, faults::open_lab};
-use crate::{cluster::ClusterTarget, environment, html, old_flags, target::TargetError};
-use anyhow::{Context, Result, anyhow};
+use crate::{cluster::ClusterTarget, environment, html, old_flags, signals, target::TargetError};
+use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use seam_ops::{activity, reach::Tier};
 use seamlog::telemetry;
 use std::path::{Path, PathBuf};
 use std::{fs, process::ExitCode};
-use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::{filter::Targets, fmt, prelude::*};
 
 const PREPARING: &str = "waiting for the cluster to prepare the topics";
@@ -123,8 +122,8 @@ async fn dispatch(cli: Cli) -> Result<u8> {
         Cli::Bench(args) => {
             let workload = args.workload()?;
             let settings = args.settings(&workload)?;
-            ensure_writable(&args.pictures.html)?;
-            ensure_writable(&args.pictures.svg)?;
+            let outputs = args.pictures.and(&args.cluster.json);
+            prepare_outputs(args.inputs(&workload), outputs)?;
             let cluster = Connection::connect(&args.cluster).await?;
             // A remote cluster has other disks, and the configuration's folder may be read-only.
             let machine = match args.cluster.data_dir.as_ref().or(cluster.dir.as_ref()) {
@@ -135,9 +134,11 @@ async fn dispatch(cli: Cli) -> Result<u8> {
             let work = bench::run(&cluster.target, args, workload, &settings, machine);
             let report = cluster.run(work, report::bench::table::render).await?;
             draw(&args.pictures, &report)?;
+            ensure!(!*cluster.target.stop.borrow(), CommandError::Interrupted);
             (args.cluster.no_fail, report)
         }
         Cli::Merge(args) => {
+            prepare_outputs(&args.reports, args.pictures.and(&args.json))?;
             let report = merge::run(args)?;
             publish(&report, report::bench::table::render, args.json.as_deref())?;
             draw(&args.pictures, &report)?;
@@ -203,6 +204,7 @@ async fn dispatch(cli: Cli) -> Result<u8> {
         }
         Cli::Write(args) => return crate::commands::write::run(args).await.map(|()| 0),
         Cli::Page { report, html } => {
+            prepare_outputs([report], [html])?;
             let json = fs::read_to_string(report).context(format!("cannot read {report:?}"))?;
             let invalid = format!("{report:?} is not a report of this version of loadgen");
             let report = serde_json::from_str(&json).context(invalid)?;
@@ -298,12 +300,12 @@ impl Connection {
         work: impl Future<Output = Result<RunReport, impl Into<anyhow::Error>>>,
         render: fn(&RunReport) -> String,
     ) -> Result<RunReport> {
-        let mut terminate = signal(SignalKind::terminate())?;
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let result = tokio::select! {
+        let result: Result<_> = tokio::select! {
+            biased;
+            ended = signals::until_fatal(&self.target.stop) => {
+                Err(ended.map_or_else(Into::into, |()| CommandError::Interrupted.into()))
+            }
             report = work => report.map_err(Into::into),
-            _ = terminate.recv() => Err(anyhow!("interrupted")),
-            _ = interrupt.recv() => Err(anyhow!("interrupted")),
         };
         self.target.delete_own_groups().await;
         if matches!(&result, Ok(report) if report.verify.is_some() && !report.all_hold()) {

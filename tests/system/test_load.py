@@ -48,7 +48,7 @@ def bench(flags):
 
 def running(start, flags):
     """Starts a load, and returns when it has printed the first line about its acks."""
-    load = start(Background("load", *command(flags)))
+    load = start(Background("load", "env", "--default-signal", *command(flags)))
     load.until("the first line", lambda: "acks/s" in load.log.read_text())
     return load
 
@@ -137,13 +137,41 @@ def test_an_existing_topic_needs_the_flag_and_keeps_its_records_and_groups(clust
     assert refused.returncode == 2 and "compacted" in refused.stderr
 
 
-def test_an_interruption_deletes_only_what_the_run_made(start, cluster):
+@pytest.mark.parametrize("ending", ["SIGINT", "SIGTERM", "SIGHUP"])
+def test_a_signal_deletes_only_what_the_run_made_and_ctrl_c_reports(start, cluster, ending):
     cluster.seam("topic create t")
     load = running(start, "--topic t,new --write-to-existing --groups 2 --rate 100 --duration 1h")
     assert len(names(cluster)) == 6
-    load.process.send_signal(signal.SIGINT)
+    load.process.send_signal(signal.Signals[ending])
     assert load.process.wait(120) == 2
     assert names(cluster) == ["t"]
+    if ending == "SIGINT":
+        found = holds(figures())
+        assert found["interrupted"] and 0 < found["open"]["seconds"] < 600
+    else:
+        assert not Path("load.json").exists()
+
+
+def test_a_topic_that_replaced_the_runs_own_stays_and_failed_appends_count(start, cluster):
+    load = running(start, "--topic t --rate 100 --duration 15s --svg load.svg")
+    cluster.seam("topic delete t --yes")
+    cluster.seam("topic create t")
+    cluster.seam("produce t", stdin="precious\n")
+    load.finish()
+    assert cluster.seam("consume t") == "precious\n"
+    found = figures()
+    assert found["open"]["failed"] > 0 and not found["claims"]["rate_sustained"]["holds"]
+    assert found["append"]["count"] >= 1500
+    assert "appends failed" in Path("load.svg").read_text()
+
+
+def test_an_output_replaces_no_input_and_no_other_output():
+    Path("lines").write_text("mine")
+    for line in ["bench --payload lines --json ./lines", "bench --json same --html same",
+                 "merge lines --svg lines", "page lines --html lines"]:
+        refused = attempt(LOADGEN, *line.split())
+        assert refused.returncode == 2 and "named twice" in refused.stderr
+    assert Path("lines").read_text() == "mine" and not Path("same").exists()
 
 
 def test_rolls_a_recovery_and_a_new_node_are_marked(start):

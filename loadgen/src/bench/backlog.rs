@@ -6,6 +6,8 @@ use seamlog_wire::units::bytes_rough;
 
 /// Readers have caught up when they lack at most the records of this time.
 const CAUGHT_UP_S: f64 = 0.1;
+/// A shorter drain is one burst, which says nothing about loadgen's limit.
+const JUDGED_DRAIN_S: f64 = 1.0;
 
 /// Returns when the backlog is drained, or has stopped growing or shrinking.
 pub async fn build_and_drain(shared: &Shared, settings: &Settings, rate_per_s: u64) -> Backlog {
@@ -45,7 +47,11 @@ pub async fn build_and_drain(shared: &Shared, settings: &Settings, rate_per_s: u
         build_s,
         drain_s,
         read_mib_per_s: read_bytes as f64 / f64::from(1 << 20) / drain_s,
-        busy_share: busy.share(0),
+        busy_share: if drain_s < JUDGED_DRAIN_S {
+            0.0
+        } else {
+            busy.share(0)
+        },
         drained: is_built && is_drained,
     }
 }

@@ -3,7 +3,7 @@
 use super::loops::{Length, Loops};
 use super::{marks::Watcher, search::Search, shared::Shared};
 use crate::progress;
-use crate::report::bench::{Bench, Loop, SearchStep};
+use crate::report::bench::{Bench, SearchStep};
 use crate::report::text::duration;
 use crate::{target::TargetError, workload::Pace};
 use std::time::Duration;
@@ -24,32 +24,31 @@ pub async fn run(loops: &Loops<'_>, bench: &mut Bench) -> Result<(), TargetError
     };
     if workload.window > 0 {
         progress::say(&format!("closed loop, {} in flight", workload.window));
-        bench.closed = Some(loops.closed(length).await?);
+        bench.closed = loops.closed(length).await?;
     }
     let closed_rate = bench.closed.as_ref().map_or(0.0, |it| it.records_per_s);
     let rate = match workload.pace {
+        _ if loops.is_stopped() => return Ok(()),
         Pace::Skipped => return Ok(()),
         Pace::QuarterOfClosed => (closed_rate as u64 / 4).max(1),
         Pace::Fixed(rate) => rate,
         Pace::Search { p99_us, first_rate } => {
-            let found = search(loops, length, p99_us, first_rate, &mut bench.search).await?;
-            bench.open = Some(found);
-            return Ok(());
+            return search(loops, length, p99_us, first_rate, bench).await;
         }
     };
     progress::say(&format!("open loop, {rate} records/s"));
-    bench.open = Some(loops.open(rate, length).await?);
+    bench.open = loops.open(rate, length).await?;
     Ok(())
 }
 
-/// Adds each trial to `steps`, and returns the figures of the last.
+/// Adds each trial to `bench`, and the figures of the last.
 async fn search(
     loops: &Loops<'_>,
     full: Length,
     p99_us: u64,
     first_rate: u64,
-    steps: &mut Vec<SearchStep>,
-) -> Result<Loop, TargetError> {
+    bench: &mut Bench,
+) -> Result<(), TargetError> {
     let short = Length {
         warm_up_us: full.warm_up_us.min(TRIAL_WARM_UP_US),
         measured_us: full.measured_us.min(TRIAL_US),
@@ -65,6 +64,9 @@ async fn search(
         };
         progress::say(&format!("{verb} {rate_per_s} records/s"));
         let found = loops.open(rate_per_s, length).await?;
+        let Some(found) = found.filter(|_| !loops.is_stopped()) else {
+            return Ok(());
+        };
         let append_p99_us = found.append.summary().p99_us;
         let tail_p99_us = found.tail.summary().p99_us;
         let has_failed = loops.shared.meter.lock().errors.count > 0;
@@ -72,7 +74,7 @@ async fn search(
             && tail_p99_us <= p99_us.saturating_add(READERS_DELAY_US)
             && found.unsent == 0
             && !has_failed;
-        steps.push(SearchStep {
+        bench.search.push(SearchStep {
             rate_per_s,
             confirms,
             append_p99_us,
@@ -80,8 +82,9 @@ async fn search(
             busy_share: found.busy_share,
             kept,
         });
+        bench.open = Some(found);
         if has_failed || !search.proceed(kept) {
-            return Ok(found);
+            return Ok(());
         }
     }
 }
@@ -100,7 +103,14 @@ pub async fn print_lines(shared: &Shared, watcher: &Watcher<'_>) {
             continue;
         }
         let acks = point.append.summary();
-        let [p50, p99, max] = [acks.p50_us, acks.p99_us, acks.max_us].map(duration);
+        let figure = |us| {
+            if acks.count > 0 {
+                duration(us)
+            } else {
+                "–".to_owned()
+            }
+        };
+        let [p50, p99, max] = [acks.p50_us, acks.p99_us, acks.max_us].map(figure);
         progress::say(&format!(
             "{:.0} acks/s, {:.1} MiB/s, p50 {p50}, p99 {p99}, max {max}; {:.0} reads/s, \
              backlog {}; rolls {}, errors {errors}",

@@ -7,6 +7,7 @@ use crate::report::bench::Loop;
 use crate::target::TargetError;
 use parking_lot::Mutex;
 use std::sync::{Arc, atomic::Ordering::Relaxed};
+use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout_at};
 
 /// The delay before an open loop's first record, in which the generator's thread starts.
@@ -29,6 +30,8 @@ pub struct Loops<'a> {
     pub shared: Arc<Shared>,
     pub sender: Arc<Mutex<Sender>>,
     pub settings: &'a Settings,
+    /// Ends the running loop early. It has no figures if it was still warming up.
+    pub stop: watch::Receiver<bool>,
 }
 
 /// The counters at the start of a loop.
@@ -38,8 +41,12 @@ struct Begun {
 }
 
 impl Loops<'_> {
+    pub fn is_stopped(&self) -> bool {
+        *self.stop.borrow()
+    }
+
     /// Keeps the workload's window of appends in flight.
-    pub async fn closed(&self, length: Length) -> Result<Loop, TargetError> {
+    pub async fn closed(&self, length: Length) -> Result<Option<Loop>, TargetError> {
         let shared = &self.shared;
         let clock = shared.clock;
         let from_us = clock.now_us() + length.warm_up_us;
@@ -48,6 +55,7 @@ impl Loops<'_> {
         let mut busy_us = 0;
         while let now_us = clock.now_us()
             && now_us < end_us
+            && !self.is_stopped()
         {
             let room = u64::from(self.settings.own.window) - shared.in_flight.load(Relaxed);
             (0..room).try_for_each(|_| self.sender.lock().send(clock.now_us()))?;
@@ -55,12 +63,13 @@ impl Loops<'_> {
             let _ = timeout_at(clock.at(end_us).into(), shared.answered.notified()).await;
             tokio::task::coop::consume_budget().await;
         }
+        shared.meter.lock().window.end_us = end_us.min(clock.now_us());
         Ok(self.finish(begun, busy_us).await)
     }
 
     /// Sends `rate_per_s` records a second. If the workload has a backlog, the loop builds and
     /// drains it after the warm-up, and then goes on for the measured length.
-    pub async fn open(&self, rate_per_s: u64, length: Length) -> Result<Loop, TargetError> {
+    pub async fn open(&self, rate_per_s: u64, length: Length) -> Result<Option<Loop>, TargetError> {
         let Loops {
             shared, settings, ..
         } = self;
@@ -87,10 +96,23 @@ impl Loops<'_> {
             sleep_until(clock.at(end_us).into()).await;
             Ok(backlog)
         };
-        let (backlog, mut paced) = tokio::try_join!(steer, paced)?;
-        let found = self.finish(begun, paced.busy_us).await;
+        let mut stop = self.stop.clone();
+        let steer_or_stop = async {
+            tokio::select! {
+                backlog = steer => return backlog,
+                _ = stop.wait_for(|is_stopped| *is_stopped) => {}
+            }
+            end.set(clock.now_us());
+            shared.meter.lock().window.end_us = clock.now_us();
+            shared.reading.send_replace(settings.own.readers() > 0);
+            Ok(None)
+        };
+        let (backlog, mut paced) = tokio::try_join!(steer_or_stop, paced)?;
+        let Some(found) = self.finish(begun, paced.busy_us).await else {
+            return Ok(None);
+        };
         let unsent = (paced.unsent_us as f64 / 1e6 * rate_per_s as f64).ceil() as u64;
-        Ok(Loop {
+        Ok(Some(Loop {
             rate_per_s,
             overdue: found.overdue + unsent,
             unsent,
@@ -99,7 +121,7 @@ impl Loops<'_> {
             priority: paced.priority,
             backlog,
             ..found
-        })
+        }))
     }
 
     fn begin(&self, window: Window) -> Begun {
@@ -114,7 +136,7 @@ impl Loops<'_> {
     }
 
     /// Call it when the last record is sent. The generator has spent `sending_us` on the records.
-    async fn finish(&self, begun: Begun, sending_us: u64) -> Loop {
+    async fn finish(&self, begun: Begun, sending_us: u64) -> Option<Loop> {
         let shared = &self.shared;
         let busy_share = begun.busy.share(sending_us);
         let ticks = ProcessorTicks::now().zip(begun.ticks);
@@ -128,16 +150,17 @@ impl Loops<'_> {
         }
         let mut meter = shared.meter.lock();
         let seconds = meter.window.len_us() as f64 / 1e6;
-        Loop {
+        (seconds > 0.0).then(|| Loop {
             seconds,
             records_per_s: meter.measured.acked as f64 / seconds,
             mib_per_s: meter.measured.acked_bytes as f64 / f64::from(1 << 20) / seconds,
             overdue: meter.overdue,
+            failed: meter.measured.failed,
             append: meter.measured.append.take(),
             tail: meter.measured.tail.take(),
             busy_share,
             steal_share: ticks.map(|(after, before)| after.steal_share_since(before)),
             ..Loop::default()
-        }
+        })
     }
 }

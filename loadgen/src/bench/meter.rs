@@ -27,6 +27,7 @@ pub struct Acked {
 pub struct Counts {
     pub acked: u64,
     pub acked_bytes: u64,
+    pub failed: u64,
     pub append: Latencies,
     pub tail: Latencies,
 }
@@ -99,6 +100,7 @@ impl Meter {
                 seconds: 1,
                 acked: std::mem::take(&mut self.second.acked),
                 acked_bytes: std::mem::take(&mut self.second.acked_bytes),
+                failed: std::mem::take(&mut self.second.failed),
                 read: tail.count(),
                 backlog: self.backlog(),
                 append: self.second.append.take().coarse(),
@@ -135,6 +137,17 @@ impl Meter {
             self.measured.acked_bytes += ack.bytes;
         } else {
             self.overdue += 1;
+        }
+    }
+
+    /// Counts a failed append. Its wait is a latency too, or an outage would look like calm.
+    pub fn on_failure(&mut self, due_us: u64, done_us: u64) {
+        self.advance(done_us);
+        let is_measured = done_us >= self.window.start_us;
+        let measured = Some(&mut self.measured).filter(|_| is_measured);
+        for counts in measured.into_iter().chain([&mut self.second]) {
+            counts.failed += 1;
+            counts.append.record(done_us.saturating_sub(due_us));
         }
     }
 

@@ -108,11 +108,19 @@ pub async fn run(
         shared: Arc::clone(&shared),
         sender: Arc::new(Mutex::new(sender)),
         settings,
+        stop: target.stop.subscribe(),
     };
-    let mut bench = Bench::default();
+    let mut bench = Bench {
+        start_id: ready_sign.as_ref().map(|(_, id)| *id),
+        ..Bench::default()
+    };
     tokio::select! {
         ended = course::run(&loops, &mut bench) => ended?,
         _ = async { tokio::join!(watcher.follow(), course::print_lines(&shared, &watcher)) } => {}
+    }
+    bench.interrupted = loops.is_stopped();
+    if bench.closed.is_none() && bench.open.is_none() {
+        return Err(CommandError::Interrupted);
     }
     shared.meter.lock().stop_timeline(shared.clock.now_us());
     activity::set("asking metad for the last rolls");
@@ -125,7 +133,7 @@ pub async fn run(
     activity::set("waiting for the readers to stop");
     readers.shutdown().await;
     // Even `--keep-topics` must not keep it, or the run's name could not serve again.
-    if let Some(topic) = ready_sign {
+    if let Some((topic, _)) = ready_sign {
         target.delete_topic(&topic).await;
     }
 

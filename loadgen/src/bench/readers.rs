@@ -14,7 +14,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 enum Source {
     Consumer(Consumer),
-    Member(GroupConsumer),
+    Member(Box<GroupConsumer>),
 }
 
 /// Starts the readers of all `topics`, and waits until each group has shared out its ranges. A
@@ -69,7 +69,7 @@ async fn open(
             return Ok::<_, seamlog::Error>(Source::Consumer(consumer));
         };
         let member = builder.from(ReadFrom::Latest).group(group).label("loadgen");
-        member.build().await.map(Source::Member)
+        member.build().await.map(Box::new).map(Source::Member)
     };
     opened.await.map_err(failed("opening a consumer of", name))
 }

@@ -93,6 +93,8 @@ impl Sender {
 }
 
 fn complete(shared: &Shared, topic: usize, outcome: Completion) {
+    let due_us = shared.clock.reading_at(outcome.due);
+    let done_us = shared.clock.reading_at(outcome.done);
     let mut meter = shared.meter.lock();
     match outcome.result {
         Ok(ack) => {
@@ -101,14 +103,15 @@ fn complete(shared: &Shared, topic: usize, outcome: Completion) {
                 offset: ack.offset.0,
                 hash: outcome.token as u32,
                 bytes: outcome.token >> 32,
-                due_us: shared.clock.reading_at(outcome.due),
-                done_us: shared.clock.reading_at(outcome.done),
+                due_us,
+                done_us,
             };
             meter.on_ack(topic, &acked);
         }
         Err(error) => {
             let message = format!("appending to topic {}: {error}", meter.topics[topic].name);
             meter.errors.add(message);
+            meter.on_failure(due_us, done_us);
         }
     }
     drop(meter);

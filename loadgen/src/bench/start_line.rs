@@ -14,13 +14,14 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Waits until all shares of the run with the name `run` are ready. Returns the name of this
-/// share's empty topic, which the others may still have to see.
+/// share's empty topic, which the others may still have to see, and the
+/// [id of this start](crate::report::bench::Bench::start_id).
 pub async fn wait(
     target: &ClusterTarget,
     run: &str,
     own: Share,
     config: &TopicConfig,
-) -> Result<String, CommandError> {
+) -> Result<(String, u64), CommandError> {
     let name = |index| format!("loadgen-{run}-share-{index}-of-{}", own.count);
     let config = TopicConfig {
         ranges: 1,
@@ -37,14 +38,15 @@ pub async fn wait(
     let deadline = Instant::now() + TIMEOUT;
     let mut missing = Vec::from_iter(0..own.count);
     let mut announced = 0;
+    let mut start_id = 0;
     loop {
-        let exists = async |index: &u32| target.topic_exists(&name(*index)).await;
-        let mut found = topics::in_parallel(missing.iter().map(|index| exists(index)))
-            .await?
-            .into_iter();
-        missing.retain(|_| found.next() != Some(true));
+        let names = Vec::from_iter(missing.iter().copied().map(name));
+        let ids = topics::in_parallel(names.iter().map(|it| target.topic_id(it))).await?;
+        start_id = ids.iter().flatten().copied().fold(start_id, u64::max);
+        let mut ids = ids.into_iter();
+        missing.retain(|_| ids.next().flatten().is_none());
         if missing.is_empty() {
-            return Ok(own_name);
+            return Ok((own_name, start_id));
         }
         if Instant::now() > deadline {
             return Err(CommandError::Arguments(format!(

@@ -196,6 +196,16 @@ impl BenchArgs {
         Err(WorkloadError::Invalid(problem.to_owned()))
     }
 
+    /// Returns the files that the run reads.
+    pub fn inputs<'a>(&'a self, workload: &'a Workload) -> impl Iterator<Item = &'a PathBuf> {
+        let payload = match &workload.payload {
+            Payload::Lines(path) | Payload::WholeFile { path, .. } => Some(path),
+            Payload::Generated { .. } => None,
+        };
+        let named = self.workload.iter().chain([&self.cluster.config]);
+        named.chain(payload)
+    }
+
     fn payload_over(&self, mut base: Payload) -> Payload {
         match (&self.payload, self.record_bytes, &mut base) {
             (Some(path), ..) => return Payload::Lines(path.clone()),

@@ -22,7 +22,7 @@ Examples:
 pub struct MergeArgs {
     /// The files that `loadgen bench --share … --json` wrote. `-` is the standard input.
     #[arg(required = true, value_name = "REPORT")]
-    reports: Vec<PathBuf>,
+    pub reports: Vec<PathBuf>,
     /// Write the merged report to this file. `-` is the standard output.
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,

@@ -29,6 +29,8 @@ pub enum CommandError {
     /// The arguments do not allow a meaningful run. The message says what to change.
     #[error("{0}")]
     Arguments(String),
+    #[error("interrupted")]
+    Interrupted,
 }
 
 impl CommandError {

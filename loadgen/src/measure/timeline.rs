@@ -13,11 +13,13 @@ pub struct Point {
     pub acked: u64,
     /// The bytes of the acked values.
     pub acked_bytes: u64,
+    /// The appends that ended with an error.
+    pub failed: u64,
     /// The deliveries to all consumers and groups.
     pub read: u64,
     /// The acked records that were unread at the step's end, summed over consumers and groups.
     pub backlog: u64,
-    /// The times from due to ack, with two digits.
+    /// The times from due to ack or error, with two digits.
     pub append: Distribution,
     /// The times from due to delivery, with two digits.
     pub tail: Distribution,
@@ -34,6 +36,7 @@ impl Point {
     fn add_records(&mut self, other: &Point) {
         self.acked += other.acked;
         self.acked_bytes += other.acked_bytes;
+        self.failed += other.failed;
         self.read += other.read;
         self.append.add(&other.append);
         self.tail.add(&other.tail);

@@ -1,4 +1,4 @@
-//! Describes the load of `loadgen bench`. Flags and [`file`]s both become a [`Workload`].
+//! Describes the load of `loadgen bench`. Flags and [`file`](mod@file)s both become a [`Workload`].
 
 pub mod file;
 pub mod payload;

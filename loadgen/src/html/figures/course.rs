@@ -5,7 +5,7 @@ use super::{Plot, file};
 use crate::html::scale::{Scale, tick_label};
 use crate::html::svg::{Svg, WIDTH, at};
 use crate::measure::timeline::{Point, Timeline};
-use crate::report::bench::{Bench, Marks};
+use crate::report::bench::{Bench, Marks, table::failures};
 use crate::report::text::duration;
 
 const TITLE_HEIGHT: f64 = 50.0;
@@ -51,9 +51,9 @@ fn panels(bench: &Bench) -> Vec<Panel> {
         Panel {
             name: "ack latency",
             colour: "latency",
-            caption: format!(
-                "The median goes from {first_p50} to {last_p50}. The thin line is the p99."
-            ),
+            caption: failures(bench).unwrap_or_else(|| {
+                format!("The median goes from {first_p50} to {last_p50}. The thin line is the p99.")
+            }),
             lines: vec![
                 acks.iter().map(|it| nonzero(it.p50_us)).collect(),
                 acks.iter().map(|it| nonzero(it.p99_us)).collect(),
@@ -122,12 +122,14 @@ fn draw_panel(svg: &mut Svg, plot: &Plot, panel: &Panel, timeline: &Timeline) {
     svg.text("aside end", at(plot.right, plot.top - 10.0), &panel.caption);
     for (line, weight) in panel.lines.iter().zip(["bold", "thin"]) {
         let steps = (0..).zip(&timeline.points).zip(line);
-        let points = steps.filter_map(|((index, point), value)| {
+        let points = steps.map(|((index, point), value)| {
             let middle_s = (index * timeline.step_s) as f64 + point.seconds as f64 / 2.0;
             Some(at(plot.x(middle_s), plot.y(y, (*value)?)))
         });
         let class = format!("trace {weight} {}", panel.colour);
-        svg.line(&class, &Vec::from_iter(points));
+        for part in Vec::from_iter(points).split(Option::is_none) {
+            svg.line(&class, &Vec::from_iter(part.iter().flatten().copied()));
+        }
     }
 }
 

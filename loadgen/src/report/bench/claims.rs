@@ -1,10 +1,10 @@
 //! Judges the figures of `loadgen bench`, of one process or of merged shares.
 
-use super::{Backlog, Bench, Loop, SearchStep};
+use super::{Backlog, Bench, Loop};
 use crate::measure::latency::Summary;
 use crate::report::{claim::JudgedClaim, contract::Environment, text::duration};
 use crate::workload::Pace;
-use seamlog_wire::units::bytes_rough;
+use seamlog_wire::units::{bytes_rough, count};
 
 /// A thread that has work for more of the time than this makes records wait.
 const BUSY_SHARE_MAX: f64 = 0.9;
@@ -24,7 +24,7 @@ pub(super) fn judge(bench: &Bench, machine: &Environment) -> Vec<JudgedClaim> {
     };
     claims.push(JudgedClaim::generator_on_time(machine, bench.allow_late));
     claims.push(match bench.workload.pace {
-        Pace::Search { p99_us, .. } => rate_found(&bench.search, p99_us),
+        Pace::Search { p99_us, .. } => rate_found(bench, p99_us),
         Pace::Skipped | Pace::QuarterOfClosed | Pace::Fixed(_) => rate_sustained(open),
     });
     claims.extend(open.backlog.map(drained));
@@ -71,19 +71,29 @@ fn has_headroom(bench: &Bench) -> JudgedClaim {
 fn rate_sustained(open: &Loop) -> JudgedClaim {
     let behind_s = open.overdue as f64 / open.rate_per_s as f64;
     let limit_s = (open.seconds * BEHIND_SHARE_MAX).max(1.0);
-    let evidence = format!(
-        "{:.0} of {} records/s acked; the load ended {behind_s:.2} s behind (limit {limit_s:.0} s)",
+    let acked = format!(
+        "{:.0} of {} records/s acked",
         open.records_per_s, open.rate_per_s
     );
+    if open.failed > 0 {
+        let evidence = format!("{acked}; {} failed", count(open.failed, "append"));
+        return JudgedClaim::new("rate_sustained", false, evidence);
+    }
+    let evidence = format!("{acked}; the load ended {behind_s:.2} s behind (limit {limit_s:.0} s)");
     JudgedClaim::new("rate_sustained", behind_s <= limit_s, evidence)
         .excused_by(limit_of_our_own(open.busy_share))
 }
 
-fn rate_found(steps: &[SearchStep], p99_us: u64) -> JudgedClaim {
+fn rate_found(bench: &Bench, p99_us: u64) -> JudgedClaim {
     let limit = duration(p99_us);
-    let found = steps.last().filter(|step| step.confirms && step.kept);
+    let found = bench
+        .search
+        .last()
+        .filter(|step| step.confirms && step.kept);
     let evidence = match found {
         Some(step) => format!("{} records/s keep a p99 of {limit}", step.rate_per_s),
+        None if bench.errors_seen_by_application > 0 => "errors have ended the search".to_owned(),
+        None if bench.interrupted => "an interruption has ended the search".to_owned(),
         None => format!("no rate kept a p99 of {limit} for the full length; raise --max-p99"),
     };
     JudgedClaim::new("rate_found", found.is_some(), evidence)

@@ -3,6 +3,7 @@
 
 use super::{Bench, Loop};
 use crate::report::contract::RunReport;
+use serde_json::{Map, Value, json};
 use thiserror::Error;
 
 /// Why some reports do not make one load.
@@ -12,8 +13,10 @@ pub enum MergeError {
     Empty,
     #[error("a report is of no share; pass only those of `loadgen bench --share`")]
     NoShare,
-    #[error("the reports are of different runs or workloads; pass those of one --run")]
-    Different,
+    #[error("the shares did not run together; pass the reports of one start of one --run")]
+    Apart,
+    #[error("the shares differ in `{0}`; start all of them with the same flags")]
+    Different(String),
     #[error("the reports have the shares {found:?}; pass each of the {count} shares once")]
     Incomplete { found: Vec<u32>, count: u32 },
 }
@@ -29,19 +32,13 @@ pub fn merge(reports: Vec<RunReport>) -> Result<RunReport, MergeError> {
     let count = sum.shares[0].count;
     for part in parts {
         let (bench, other): (Bench, RunReport) = part?;
-        // Machines may keep the same payloads under different paths.
-        let identity = |bench: &Bench, report: &RunReport| {
-            let mut workload = bench.workload.clone();
-            workload.payload = sum.workload.payload.clone();
-            let load = (
-                workload,
-                bench.compression.clone(),
-                report.config.record_bytes,
-            );
-            (bench.run.clone(), bench.shares[0].count, load)
-        };
-        if identity(&bench, &other) != identity(&sum, &report) {
-            return Err(MergeError::Different);
+        if (&bench.run, bench.start_id) != (&sum.run, sum.start_id) {
+            return Err(MergeError::Apart);
+        }
+        let theirs = flags(&bench, &other);
+        let differs = |(key, value): &(String, Value)| theirs.get(key) != Some(value);
+        if let Some((key, _)) = flags(&sum, &report).into_iter().find(differs) {
+            return Err(MergeError::Different(key));
         }
         let late_share = &mut report.environment.generator_late_share;
         *late_share = late_share.max(other.environment.generator_late_share);
@@ -57,6 +54,16 @@ pub fn merge(reports: Vec<RunReport>) -> Result<RunReport, MergeError> {
     Ok(report)
 }
 
+/// Returns what all shares of a load must have in common, by its key in the report.
+fn flags(bench: &Bench, report: &RunReport) -> Map<String, Value> {
+    let mut flags = json!(bench.workload);
+    // Machines may keep the same payloads under different paths.
+    flags["payload"] = json!(report.config.record_bytes);
+    flags["compression"] = json!(bench.compression);
+    flags["shares"] = json!(bench.shares[0].count);
+    flags.as_object().cloned().unwrap_or_default()
+}
+
 fn add(sum: &mut Bench, part: Bench) {
     sum.shares.extend(part.shares);
     sum.topics.extend(part.topics);
@@ -68,6 +75,7 @@ fn add(sum: &mut Bench, part: Bench) {
     }
     sum.timeline.add(part.timeline);
     sum.marks.add(part.marks);
+    sum.interrupted |= part.interrupted;
     sum.allow_late &= part.allow_late;
     sum.integrity = sum.integrity.combine(part.integrity, u64::saturating_add);
     sum.redelivered += part.redelivered;
@@ -81,6 +89,7 @@ fn add_loop(sum: &mut Loop, part: &Loop) {
     sum.records_per_s += part.records_per_s;
     sum.mib_per_s += part.mib_per_s;
     sum.overdue += part.overdue;
+    sum.failed += part.failed;
     sum.unsent += part.unsent;
     sum.append.add(&part.append);
     sum.tail.add(&part.tail);
@@ -149,6 +158,19 @@ mod tests {
         assert_eq!(error(&[]), Some(MergeError::Empty));
         assert_eq!(error(&[("a", 1)]), incomplete(vec![1]));
         assert_eq!(error(&[("a", 0), ("a", 0)]), incomplete(vec![0, 0]));
-        assert_eq!(error(&[("a", 0), ("b", 1)]), Some(MergeError::Different));
+        assert_eq!(error(&[("a", 0), ("b", 1)]), Some(MergeError::Apart));
+    }
+
+    /// Regression: a stale file from an earlier start passed, and no error named the wrong flag.
+    #[test]
+    fn it_refuses_a_share_of_another_start_or_with_other_flags() {
+        let error = |change: fn(&mut Bench)| {
+            let mut second = share("a", 1, 1, 1);
+            change(second.bench.as_mut().expect("a bench"));
+            merge(vec![share("a", 0, 1, 1), second]).err()
+        };
+        assert_eq!(error(|it| it.start_id = Some(9)), Some(MergeError::Apart));
+        let keys = MergeError::Different("keys".to_owned());
+        assert_eq!(error(|it| it.workload.keys = 9), Some(keys));
     }
 }

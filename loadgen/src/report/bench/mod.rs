@@ -24,6 +24,11 @@ pub struct Bench {
     pub compression: String,
     /// The name of a run with shares.
     pub run: Option<String>,
+    /// Tells the shares that began together from those of another run with the same name. It is
+    /// the highest id among the empty topics by which they found each other.
+    pub start_id: Option<u64>,
+    /// Whether Ctrl-C has ended the load before its time.
+    pub interrupted: bool,
     /// The shares that this report covers. It is empty for a run without shares.
     pub shares: Vec<Share>,
     pub topics: Vec<String>,
@@ -87,7 +92,9 @@ pub struct Loop {
     pub overdue: u64,
     /// Those of them that loadgen never sent. The latencies lack them.
     pub unsent: u64,
-    /// The times from due to ack.
+    /// The appends that ended with an error.
+    pub failed: u64,
+    /// The times from due to ack, or to the error.
     pub append: Distribution,
     /// The times from due to delivery.
     pub tail: Distribution,

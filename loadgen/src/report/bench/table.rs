@@ -122,6 +122,16 @@ pub fn describe(report: &RunReport, bench: &Bench) -> String {
     )
 }
 
+/// Says how many appends have failed in the whole run, if any have.
+pub fn failures(bench: &Bench) -> Option<String> {
+    let failed = bench.timeline.points.iter().map(|point| point.failed).sum();
+    let loops = bench.closed.iter().chain(&bench.open);
+    // The timeline lacks the run's last part of a second.
+    let failed = loops.map(|it| it.failed).sum::<u64>().max(failed);
+    let appends = count(failed, "append");
+    (failed > 0).then(|| format!("{appends} failed, and count as latencies until their errors."))
+}
+
 /// Returns what else the reader must know: new nodes, missing marks, and errors.
 pub fn remarks(bench: &Bench) -> Vec<String> {
     let mut remarks = Vec::new();
@@ -139,6 +149,10 @@ pub fn remarks(bench: &Bench) -> Vec<String> {
         remarks.push(format!(
             "The open loop fell behind, and left out {records}."
         ));
+    }
+    remarks.extend(failures(bench));
+    if bench.interrupted {
+        remarks.push("An interruption has ended the load early.".to_owned());
     }
     remarks.extend(bench.marks.notes.iter().map(|note| format!("Note: {note}")));
     let mut errors = bench.errors.clone();
