@@ -23,8 +23,8 @@ RECORDS_PER_TOPIC_S = 20
 def felt_roll(topics, duration_s):
     """Finds the topic with reactive rolls in Prometheus, in `seam` and in Jaeger.
 
-    metad is 60 ms away, so a reactive roll holds appends for about four round trips. The pause that
-    the routers measure should agree with the longest ack that `loadgen bench` sees at that roll."""
+    metad is 60 ms away, and a reactive roll holds appends until it has answered. The pause that the
+    routers measure should agree with the longest ack that `loadgen bench` sees at that roll."""
     names = [REACTIVE, *(f"topic-{n}" for n in range(43, 42 + topics))]
     with jaeger() as (collector, search):
         os.environ.update(OTEL_EXPORTER_OTLP_ENDPOINT=collector, OTEL_BSP_SCHEDULE_DELAY="500")

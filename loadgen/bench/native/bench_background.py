@@ -12,6 +12,7 @@ from tests.system.support.limits import updates
 from tests.system.support.limits.updates import RECORDS_PER_MIB, TOPIC, VALUE
 from tests.system.support.paths import PROGRAMS
 from tests.system.support.processes import Background, run, until
+from tests.system.support.writers import MIB
 
 from .loads import appending, percentiles_ms, usage
 from .sync_loop import sync_loop
@@ -31,7 +32,8 @@ def background(mib, kinds):
 
     The ratios of the acks need cores with room. With `--against 0.3.0`, no rate should be lower,
     and a read should cost the servers at most 0.6 of the CPU time. That time excludes what the
-    writer alone costs in as long a time."""
+    writer alone costs in as long a time. Nodes slow the uploads of the last minute's segments, so
+    `upload` measures a backlog only after the other kinds."""
     with Cluster(f"{updates.SERVICES} --bucket", settings=SETTINGS) as cluster:
         cluster.seam(f"topic create {TOPIC} --ranges 1 --segment-bytes 64MiB --bucket off")
         writer = updates.Writer(cluster.bootstrap)
@@ -40,6 +42,7 @@ def background(mib, kinds):
         cluster.seam(f"roll {TOPIC}")
         for kind in filter(kinds.__contains__, KINDS):
             cluster.seam("status --wait 10m", timeout_s=700)
+            until("the end of earlier deletions", lambda: updates.segment_bytes() < 1.1 * mib * MIB)
             os.sync()
             yield from measure(cluster, kind, mib)
         writer.check_kept()

@@ -62,5 +62,5 @@ def prometheus(processes):
 
     with Background("prometheus", "prometheus", "--config.file=prometheus.yaml",
                     f"--web.listen-address={http}", "--storage.tsdb.path=prometheus") as server:
-        server.until("a scrape", lambda: (get(http, "/api/v1/query", query="up") or {}).get("result"))
+        server.until("a scrape", lambda: get(http, "/api/v1/label/job/values"))
         yield panel
