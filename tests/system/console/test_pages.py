@@ -74,6 +74,15 @@ def test_a_compacted_topic_shows_its_clean_offset_and_the_records_that_are_left(
     assert tab.texts(VALUES) == ["2", "4"]
 
 
+def test_a_topic_shows_its_retention(tab, cluster):
+    cluster.seam("topic create week --retention-age 7d")
+    tab.open("topic?topic=week")
+    tab.sees("main", "retention 7 d")
+    cluster.seam("topic create all")
+    tab.open("topic?topic=all")
+    tab.sees("main", "unlimited retention")
+
+
 def test_a_group_has_no_lag_in_a_deleted_topic(tab, cluster, events):
     cluster.seam("consume events --group orphans --count 1")
     cluster.seam("topic delete events --yes")

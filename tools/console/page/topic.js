@@ -5,7 +5,7 @@ import { session, useReading } from './api.js';
 import { Bucket } from './bucket.js';
 import { Chain, Legend } from './chain.js';
 import { Chart } from './chart.js';
-import { count, duration, go, link, number, sum } from './format.js';
+import { bytes, count, duration, go, link, number, sum } from './format.js';
 import { html, useEffect, useRef, useState } from './libraries.js';
 import { Card, Choice, Empty, Figures, Notice, Table, Trouble, Waiting } from './parts.js';
 import { TopicHeading } from './topics.js';
@@ -47,6 +47,14 @@ export function Topic({ place }) {
     <${Legend} />`;
 }
 
+/** Says which records the topic keeps. A topic that is only compacted ignores its retention. */
+function retention({ cleanup = 'delete', retention_ms: ms, retention_bytes: size }) {
+  if (cleanup === 'compact') return 'compacted';
+  const limits = [ms && duration(1000 * ms), size && `${bytes(size)} a range`].filter(Boolean);
+  const kept = limits.length > 0 ? `retention ${limits.join(' or ')}` : 'unlimited retention';
+  return cleanup === 'delete' ? kept : `compacted, ${kept}`;
+}
+
 function Ranges({ topic, first, named, ...scale }) {
   const span = { topic, first, count: session.span };
   const [chains, heads] = [useReading('topic', span, 350), useReading('heads', span, 300)];
@@ -55,7 +63,7 @@ function Ranges({ topic, first, named, ...scale }) {
   const segments = html`
     <${Card} key="segments" title=${named ? topic : 'Segments'} aside=${config && [
       MANNERS[config.anticipation],
-      !named && ` · ${count(config.replicas, 'replica')}`,
+      !named && ` · ${count(config.replicas, 'replica')} · ${retention(config)}`,
     ]}>
       <${Trouble} reading=${chains} what="These chains" />
       ${config && html`<${Trouble} reading=${heads} what="The heads' figures" />`}
