@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 enum Source {
-    Consumer(Consumer),
+    Consumer(Box<Consumer>),
     Member(Box<GroupConsumer>),
 }
 
@@ -66,7 +66,7 @@ async fn open(
             for (range, start) in (0..).zip(&topic.starts).filter(|(_, start)| **start > 0) {
                 consumer.seek(range, ReadFrom::Offset(Offset(*start)))?;
             }
-            return Ok::<_, seamlog::Error>(Source::Consumer(consumer));
+            return Ok::<_, seamlog::Error>(Source::Consumer(Box::new(consumer)));
         };
         let member = builder.from(ReadFrom::Latest).group(group).label("loadgen");
         member.build().await.map(Box::new).map(Source::Member)
