@@ -163,7 +163,7 @@ pub async fn txn_offset_commit(
         let number = number.map_err(write_error_of)?;
         let ask = |reply| Request::Commit {
             who: identity(&request.member_id, request.group_instance_id.as_deref()),
-            generation: request.generation_id,
+            generation: request.generation_id_or_member_epoch,
             topics,
             transaction: Some((by, cx.origin, number)),
             reply,
