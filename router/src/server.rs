@@ -160,7 +160,7 @@ impl Server {
         let kafka_connections = kafka_listener.as_ref().map(Listener::connections);
         if let Some(listener) = kafka_listener {
             tasks.spawn(seamlog_work::task(
-                listener.run(router.service(), router.transactions()),
+                listener.run(router.service(), router.coordinators()),
             ));
         }
         let service = router.service();
@@ -169,7 +169,7 @@ impl Server {
             acceptor,
             greeter,
             service,
-            router.transactions(),
+            router.coordinators(),
             listening,
         )));
         let listen = endpoint.local_addr()?;

@@ -216,7 +216,10 @@ fn refusal(group: &str, answer: GroupAnswer) -> GroupAdminError {
         GroupAnswer::Gone => return GroupAdminError::Unknown { group },
         GroupAnswer::InUse { members } => return GroupAdminError::InUse { group, members },
         GroupAnswer::Refused { why } => why,
-        GroupAnswer::Described(_) | GroupAnswer::Reset | GroupAnswer::Silent { .. } => {
+        GroupAnswer::Member(_)
+        | GroupAnswer::Described(_)
+        | GroupAnswer::Reset
+        | GroupAnswer::Silent { .. } => {
             format!("the router sent the unexpected answer {answer:?}")
         }
     };

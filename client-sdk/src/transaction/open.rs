@@ -90,6 +90,7 @@ impl<'p> Transaction<'p> {
                 group: group.clone(),
                 topic: topic.clone(),
                 offsets: Vec::from_iter(offsets.clone()),
+                member: None,
             };
             let what = format!("commit offsets of group {group:?}");
             add(self.owner.client(), &what, request).await?;

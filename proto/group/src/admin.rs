@@ -5,15 +5,18 @@
 
 use crate::entry::{GroupEntry, Subscription};
 use crate::kafka::KafkaMember;
+use crate::member::{MemberAnswer, MemberRequest};
+use crate::membership::{Change, Member, MemberKind};
 use crate::state::{Group, MAX_RANGES};
 use crate::view::GroupView;
 use seamlog_wire::codec::{self, CodecError};
 use seamlog_wire::topic::{MAX_NAME_LEN, is_group_log};
 use seamlog_wire::{ErrorCode, Offset, TopicId, WireError};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
-/// A reset of all ranges of a topic fits into this size.
-const MAX_REQUEST_BYTES: usize = 2048 + 16 * MAX_RANGES as usize;
+/// A commit in all ranges of a group fits into this size.
+const MAX_REQUEST_BYTES: usize = 512 << 10;
 
 /// Names the log of one group, and never that of a later group with the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +42,8 @@ pub enum GroupAction {
     Delete {
         silence: Option<Silence>,
     },
+    /// Needs format level 5.
+    Member(MemberRequest),
 }
 
 /// The fields are those of [`GroupEntry::Reset`].
@@ -73,6 +78,7 @@ pub enum GroupAnswer {
     Refused {
         why: String,
     },
+    Member(MemberAnswer),
 }
 
 impl GroupRequest {
@@ -93,10 +99,18 @@ impl GroupRequest {
         if !is_group_log(&request.log.topic) || request.log.topic.len() > MAX_NAME_LEN {
             return Err(invalid("names no group's log"));
         }
-        if let GroupAction::Reset { reset, .. } = &request.action
-            && reset.topic.topic.len() > MAX_NAME_LEN
+        if let GroupAction::Reset { reset, .. } = &request.action {
+            if reset.topic.topic.len() > MAX_NAME_LEN {
+                return Err(invalid("names no topic"));
+            }
+            if reset.offsets.len() > MAX_RANGES as usize {
+                return Err(invalid("is too large"));
+            }
+        }
+        if let GroupAction::Member(member) = &request.action
+            && !member.is_plausible()
         {
-            return Err(invalid("names no topic"));
+            return Err(invalid("has a name or a session timeout out of bounds"));
         }
         Ok(request)
     }
@@ -107,10 +121,9 @@ impl Reset {
     pub fn entries(self, group: &Group, ticket: u64) -> Result<Vec<GroupEntry>, &'static str> {
         let mut entries = Vec::from_iter(group.growth(&self.topic)?);
         // Needless force could end the round of a deletion that gets into the log first.
-        let has_members = !group.members().is_empty() || !group.kafka_members().is_empty();
         entries.push(GroupEntry::Reset {
             ticket,
-            force: self.force && has_members,
+            force: self.force && group.has_members(),
             topic: self.topic,
             offsets: self.offsets,
         });
@@ -119,7 +132,7 @@ impl Reset {
 }
 
 impl Silence {
-    /// Returns an eviction for each native member that was silent for its whole session timeout.
+    /// Returns an eviction for each member of the SDK that was silent for its whole session timeout.
     pub fn evictions(self, group: &Group) -> Vec<GroupEntry> {
         let mut evictions = Vec::new();
         for (&member, info) in group.members() {
@@ -128,26 +141,41 @@ impl Silence {
                 evictions.push(GroupEntry::Evict { member, last_seen });
             }
         }
+        for (&member, info) in group.membership().members() {
+            let last_seen = info.last_seen;
+            if last_seen < self.end && info.spec.session_timeout_ms <= self.waited_ms {
+                evictions.push(GroupEntry::Membership(Change::Evict { member, last_seen }));
+            }
+        }
         evictions
     }
 }
 
 impl GroupAnswer {
-    /// Returns the answer if the group has Kafka members, or native ones that consume `topic`.
+    /// Returns the answer if the group has Kafka members, or the SDK's that consume `topic`.
     /// `None` stands for any topic.
     pub fn unless_idle(
         group: &Group,
         topic: Option<&str>,
         silence: Option<Silence>,
     ) -> Option<Self> {
-        let mut natives = Vec::from_iter(group.members().values());
-        natives.retain(|it| topic.is_none_or(|topic| it.topics.contains(topic)));
-        let end = silence.map_or(group.next(), |it| it.end);
-        if group.kafka_members().is_empty() && natives.iter().all(|it| it.last_seen < end) {
-            return (!natives.is_empty()).then_some(GroupAnswer::Silent { end });
+        let consumes = |names: &BTreeSet<String>| topic.is_none_or(|it| names.contains(it));
+        let natives = group.members().values().filter(|it| consumes(&it.topics));
+        let mut of_sdk = Vec::from_iter(natives.map(|it| (it.label.clone(), it.last_seen)));
+        let mut of_kafka = Vec::from_iter(group.kafka_members().iter().map(KafkaMember::label));
+        for member in group.membership().members().values() {
+            let Member { spec, .. } = member;
+            match spec.kind {
+                MemberKind::Kafka => of_kafka.push(spec.label()),
+                MemberKind::Sdk if !consumes(&spec.names) => {}
+                MemberKind::Sdk => of_sdk.push((spec.label(), member.last_seen)),
+            }
         }
-        let mut members = Vec::from_iter(natives.iter().map(|it| it.label.clone()));
-        members.extend(group.kafka_members().iter().map(KafkaMember::label));
+        let end = silence.map_or(group.next(), |it| it.end);
+        if of_kafka.is_empty() && of_sdk.iter().all(|(_, last_seen)| *last_seen < end) {
+            return (!of_sdk.is_empty()).then_some(GroupAnswer::Silent { end });
+        }
+        let members = of_sdk.into_iter().map(|it| it.0).chain(of_kafka).collect();
         Some(GroupAnswer::InUse { members })
     }
 

@@ -5,6 +5,7 @@
 //! different state than newer readers have. All readers skip a value that is not an entry.
 
 use super::kafka::KafkaChange;
+use super::membership::Change;
 use super::state::Group;
 use seamlog_wire::codec::{self, CodecError, STORAGE_VERSION};
 use seamlog_wire::topic::MAX_RANGES_OF_0_2;
@@ -19,8 +20,10 @@ use thiserror::Error;
 const FORMAT_OF_0_2: u8 = 3;
 /// The same for release 0.3.0.
 pub(crate) const FORMAT_OF_0_3: u8 = 4;
+/// The same for release 0.4.0. A router writes such entries from format level 5 on.
+pub(crate) const FORMAT_OF_0_4: u8 = 5;
 
-/// Identifies a member from its join until it leaves or is evicted.
+/// Identifies a member of release 0.3.0 or earlier, from its join until it leaves or is evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberId {
     /// A random number that the member's process draws.
@@ -142,13 +145,15 @@ pub enum GroupEntry {
     Grow { topic: Subscription },
     /// Commits or drops a producer's pending offsets. Any router may write it.
     Marker(Marker),
+    /// A change of the members whose ranges a router assigns. Any router may write it.
+    Membership(Change),
 }
 
 /// Why a record's value cannot be decoded as an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum GroupEntryError {
     /// A newer version wrote the entry, with this format byte. The reader must stop.
-    #[error("the entry has format {0}, but this client reads up to {FORMAT_OF_0_3}; update it")]
+    #[error("the entry has format {0}, but this client reads up to {FORMAT_OF_0_4}; update it")]
     Newer(u8),
     /// The value is not an entry at all. Every reader skips it.
     #[error("the record is not a group entry")]
@@ -164,7 +169,17 @@ impl GroupEntry {
         if self.has_many_ranges() || self.is_of_transactions() {
             bytes[0] = FORMAT_OF_0_3;
         }
+        if self.needs_0_4() {
+            bytes[0] = FORMAT_OF_0_4;
+        }
         bytes
+    }
+
+    /// Whether a member of release 0.3.0 must stop at this entry, because routers have taken its
+    /// group over.
+    pub(crate) fn needs_0_4(&self) -> bool {
+        matches!(self, GroupEntry::Membership(_))
+            || matches!(self, GroupEntry::Snapshot { group, .. } if group.has_membership())
     }
 
     /// Whether a topic in this entry has more ranges than release 0.2 allows. That release would
@@ -186,7 +201,8 @@ impl GroupEntry {
             | GroupEntry::Kafka { .. }
             | GroupEntry::Evict { .. }
             | GroupEntry::Forget { .. }
-            | GroupEntry::Marker(_) => false,
+            | GroupEntry::Marker(_)
+            | GroupEntry::Membership(_) => false,
         }
     }
 
@@ -194,7 +210,7 @@ impl GroupEntry {
     /// unless such an entry has come before.
     fn is_of_transactions(&self) -> bool {
         match self {
-            GroupEntry::Marker(_) => false,
+            GroupEntry::Marker(_) | GroupEntry::Membership(_) => false,
             GroupEntry::Kafka { change, .. } => matches!(change, KafkaChange::Pending(_)),
             GroupEntry::Snapshot { group, .. } => group.has_txn_states(),
             GroupEntry::Member { .. }
@@ -214,13 +230,14 @@ impl GroupEntry {
             | GroupEntry::Evict { .. }
             | GroupEntry::Reset { .. }
             | GroupEntry::Forget { .. }
-            | GroupEntry::Marker(_) => false,
+            | GroupEntry::Marker(_)
+            | GroupEntry::Membership(_) => false,
         }
     }
 
     pub fn decode(value: &[u8]) -> Result<GroupEntry, GroupEntryError> {
         let loaded = match value {
-            [FORMAT_OF_0_2 | FORMAT_OF_0_3, body @ ..] => {
+            [FORMAT_OF_0_2 | FORMAT_OF_0_3 | FORMAT_OF_0_4, body @ ..] => {
                 codec::load(&[&[STORAGE_VERSION][..], body].concat())
             }
             _ => codec::load(value),

@@ -40,6 +40,17 @@ pub enum KafkaChange {
     Pending(PendingCommits),
 }
 
+impl KafkaChange {
+    /// Returns the commits that this change brings.
+    pub fn commits(&self) -> &[TopicCommits] {
+        match self {
+            KafkaChange::Offsets(topics) => topics,
+            KafkaChange::Pending(pending) => &pending.topics,
+            KafkaChange::Round(_) | KafkaChange::Alive | KafkaChange::Name(_) => &[],
+        }
+    }
+}
+
 /// Offsets that take effect only if their producer's next transaction marker is a commit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingCommits {

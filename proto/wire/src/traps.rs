@@ -196,6 +196,20 @@ traps! {
     StaleIdleRead = "stale-idle-read",
     /// A router deletes a group without an entry that keeps new members out.
     DeletionUnfenced = "deletion-unfenced",
+    /// A revoked range passes to its target before its owner has released it.
+    RevocationReleases = "revocation-releases",
+    /// An eviction counts although its member has been seen since.
+    LateEvictionCounts = "late-eviction-counts",
+    /// A router renews a member's lease without an entry in the group's log.
+    LeaseFromMemory = "lease-from-memory",
+    /// A member acquires a range in which a transaction has an offset.
+    PendingRangeAcquired = "pending-range-acquired",
+    /// A member's commit counts in a range that it does not own.
+    FormerOwnerCommits = "former-owner-commits",
+    /// A router that lags behind a group's log tells a member that it is unknown.
+    LaggingRouterRefuses = "lagging-router-refuses",
+    /// A router that takes a group over evicts the members that it has not heard yet.
+    TakeoverEvicts = "takeover-evicts",
     /// metad deletes whichever log has the name, although the request is for an earlier one.
     DeletionByName = "deletion-by-name",
     /// A coordinator that must wait fails OffsetFetch with an error at which librdkafka gives up.

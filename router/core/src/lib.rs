@@ -2,6 +2,7 @@
 //!
 //! - [`chain`] holds the router's copy of the cluster's metadata.
 //! - [`forwarder`] sends the appends of one range to its head, in order, across rolls and failures.
+//! - [`group`] coordinates the members of a consumer group whose ranges routers assign.
 //! - [`seek`] chooses the batches that a search by arrival reads.
 //! - [`tail`] delivers one client's records without gap or duplicate, across segments.
 //! - [`txn`] is the state machine of the log in which routers coordinate transactions.
@@ -13,6 +14,7 @@
 pub mod chain;
 pub mod contacts;
 pub mod forwarder;
+pub mod group;
 pub mod reach;
 pub mod seek;
 pub mod tail;

@@ -14,8 +14,8 @@ use anyhow::Context as _;
 use futures::future::BoxFuture;
 use router_kafka_core::idle::IdleLimit;
 use router_service::TxnCoordinator;
-use router_service::kafka_groups::Groups;
-use router_service::{Service, Session};
+use router_service::coordination::Groups;
+use router_service::{Coordinators, Service, Session};
 use seamlog_service::metrics::Registry;
 use seamlog_transport::handshake_slots::{HandshakeSlot, HandshakeSlots, Queue};
 use seamlog_transport::net::port::{BoundPort, ByteStream, OpenPort};
@@ -106,15 +106,11 @@ impl Listener {
 
     /// Serves clients until it is dropped. The open connections go on until the router stops.
     /// The box keeps the listener's code in this crate.
-    pub fn run(
-        self,
-        service: Service,
-        transactions: Arc<TxnCoordinator>,
-    ) -> BoxFuture<'static, ()> {
-        Box::pin(self.accept_all(service, transactions))
+    pub fn run(self, service: Service, coordinators: Coordinators) -> BoxFuture<'static, ()> {
+        Box::pin(self.accept_all(service, coordinators))
     }
 
-    async fn accept_all(self, service: Service, transactions: Arc<TxnCoordinator>) {
+    async fn accept_all(self, service: Service, coordinators: Coordinators) {
         let own = service.own_session();
         let metrics = KafkaMetrics::new(&self.registry);
         service.until_broker().await;
@@ -125,9 +121,10 @@ impl Listener {
         tracing::info!(%listen, %advertise, "serving Kafka clients");
         seamlog_work::spawn(warn_if_unresolved(advertise));
         let slots = (own.limits().memory_bytes / SLOT_BYTES).min(BACKLOG as usize);
+        coordinators.groups.serve_kafka(default_topic(&self.config));
         let shared = Arc::new(Shared {
-            transactions,
-            groups: Groups::start(own.clone(), default_topic(&self.config)),
+            transactions: coordinators.transactions,
+            groups: coordinators.groups,
             config: Arc::new(self.config),
             acceptor: self.acceptor,
             tls: self.tls,

@@ -9,6 +9,7 @@ use crate::cluster::metadata::MetadataCache;
 use crate::cluster::nodes::NodeConnections;
 use crate::cluster::state::Cluster;
 use crate::cluster::{check_in, pings};
+use crate::groups::coordination::Groups;
 use crate::groups::shortening;
 use crate::process::limits::RouterLimits;
 use crate::process::state::Process;
@@ -54,10 +55,17 @@ pub struct Setup {
     pub open_timeout: Duration,
 }
 
+/// The parts of a router that outlive a client's requests, and that all its listeners share.
+#[derive(Clone)]
+pub struct Coordinators {
+    pub groups: Arc<Groups>,
+    pub transactions: Arc<TxnCoordinator>,
+}
+
 /// The program's handle on a router without its listeners.
 pub struct Router {
     service: Service,
-    transactions: Arc<TxnCoordinator>,
+    coordinators: Coordinators,
     ready: ReadyCheck,
 }
 
@@ -105,8 +113,13 @@ impl Router {
             ranges: Arc::new(ActiveRanges::new(cluster.clone())),
             reads: Arc::new(Reads::new(cluster.clone())),
         };
+        let groups = Groups::new(service.own_session());
+        let transactions = TxnCoordinator::new(service.own_session(), groups.clone());
         let router = Arc::new(Router {
-            transactions: TxnCoordinator::new(service.own_session()),
+            coordinators: Coordinators {
+                groups,
+                transactions,
+            },
             service,
             ready: ReadyCheck {
                 cluster,
@@ -119,7 +132,7 @@ impl Router {
         registry.on_scrape(move || {
             if let Some(router) = weak.upgrade() {
                 status::refresh_gauges(&router.service.cluster, &router.service.ranges);
-                router.transactions.refresh_gauges();
+                router.coordinators.transactions.refresh_gauges();
             }
         });
         router
@@ -144,8 +157,9 @@ impl Router {
             tenants.access.audit.run().await
         }));
         tasks.spawn(seamlog_work::task(async move { ranges.sweep().await }));
-        tasks.spawn(seamlog_work::task(self.transactions().adopt()));
-        tasks.spawn(seamlog_work::task(self.transactions().abort_hanging()));
+        let transactions = &self.coordinators.transactions;
+        tasks.spawn(seamlog_work::task(transactions.clone().adopt()));
+        tasks.spawn(seamlog_work::task(transactions.clone().abort_hanging()));
     }
 
     /// Adds the tasks that call `metad`, and the one that evicts principals when memory runs out.
@@ -187,8 +201,8 @@ impl Router {
         self.service.clone()
     }
 
-    pub fn transactions(&self) -> Arc<TxnCoordinator> {
-        self.transactions.clone()
+    pub fn coordinators(&self) -> Coordinators {
+        self.coordinators.clone()
     }
 
     /// Returns `None` before [`Self::join_cluster`].

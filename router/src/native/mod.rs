@@ -18,7 +18,7 @@ use bytes::Bytes;
 use finish::finish;
 use futures::FutureExt;
 use intake::{CONNECTION_BYTES, Intake, STREAM_BYTES};
-use router_service::{Paid, RangeName, Service, Session, TxnCoordinator};
+use router_service::{Coordinators, Paid, RangeName, Service, Session};
 use seamlog_grpc::MAX_REQUEST_BYTES;
 use seamlog_transport::net::IS_SIMULATED;
 use seamlog_transport::quic::{
@@ -45,7 +45,7 @@ pub async fn accept_loop(
     mut acceptor: Acceptor,
     greeter: Greeter,
     service: Service,
-    transactions: Arc<TxnCoordinator>,
+    coordinators: Coordinators,
     config: QuicConfig,
 ) {
     while let Some(accepted) = acceptor.accept().await {
@@ -67,9 +67,9 @@ pub async fn accept_loop(
         };
         let greeter = greeter.clone();
         let config = config.clone();
-        let transactions = transactions.clone();
+        let coordinators = coordinators.clone();
         seamlog_work::spawn(async move {
-            serve_connection(&session, &transactions, &connection, &greeter, &config).await
+            serve_connection(&session, &coordinators, &connection, &greeter, &config).await
         });
     }
 }
@@ -77,7 +77,7 @@ pub async fn accept_loop(
 /// Serves a client until its connection ends. Closes it if its principal is out of memory.
 async fn serve_connection(
     session: &Session,
-    transactions: &Arc<TxnCoordinator>,
+    coordinators: &Coordinators,
     connection: &Connection,
     greeter: &Greeter,
     config: &QuicConfig,
@@ -103,10 +103,10 @@ async fn serve_connection(
                 Ok(held) => {
                     let serving = session.clone();
                     let intake = intake.clone();
-                    let transactions = transactions.clone();
+                    let coordinators = coordinators.clone();
                     session.tasks().spawn(seamlog_work::task(async move {
                         let received = send.stopped();
-                        serve_stream(&serving, &transactions, paid, &intake, client, send, recv)
+                        serve_stream(&serving, &coordinators, paid, &intake, client, send, recv)
                             .await;
                         // QUIC keeps the stream until the client acknowledges all of it.
                         if !IS_SIMULATED {
@@ -145,7 +145,7 @@ async fn serve_connection(
 /// Serves one stream to its end. Returns `None` where the client needs no last message from here.
 async fn serve_stream(
     session: &Session,
-    transactions: &Arc<TxnCoordinator>,
+    coordinators: &Coordinators,
     paid: Paid,
     intake: &Intake,
     client: Levels,
@@ -248,12 +248,20 @@ async fn serve_stream(
             }
             Err(error) => Err(error),
         },
-        Ok(ToRouter::Group) => match session.manage_group(paid, payload).await {
+        Ok(ToRouter::Group) => match coordinators
+            .groups
+            .serve_native(session, paid, payload)
+            .await
+        {
             Ok(answer) => return admin::answer(answer, form, &mut writer).await,
             Err(error) => Err(error),
         },
         Ok(ToRouter::Transaction) => {
-            match transactions.serve_native(session, paid, payload).await {
+            match coordinators
+                .transactions
+                .serve_native(session, paid, payload)
+                .await
+            {
                 Ok(answer) => return admin::answer(answer, form, &mut writer).await,
                 Err(error) => Err(error),
             }

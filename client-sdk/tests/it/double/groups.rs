@@ -25,7 +25,9 @@ pub fn answer(logs: &GroupLogs, request: &[u8]) -> GroupAnswer {
                 GroupAnswer::Reset
             })
         }
-        GroupAction::Delete { .. } => panic!("only a real router deletes a group"),
+        GroupAction::Delete { .. } | GroupAction::Member(_) => {
+            panic!("only a real router deletes a group")
+        }
     }
 }
 

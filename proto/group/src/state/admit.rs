@@ -48,7 +48,7 @@ fn admit_value(value: &[u8]) -> Result<(), &'static str> {
             ..
         } => topics.len() == 1 && topics[0].topic.len() <= MAX_NAME_LEN,
         GroupEntry::Snapshot { group, .. } => group.is_plausible(),
-        GroupEntry::Kafka { .. } | GroupEntry::Marker(_) => false,
+        GroupEntry::Kafka { .. } | GroupEntry::Marker(_) | GroupEntry::Membership(_) => false,
         GroupEntry::Member { .. }
         | GroupEntry::Evict { .. }
         | GroupEntry::Reset { .. }
@@ -72,6 +72,7 @@ impl Group {
             && listed.all(|text| text.len() <= MAX_NAME_BYTES)
             && self.kafka_members().is_empty()
             && !self.has_txn_states()
+            && !self.has_membership()
             && self.members.len() <= MAX_MEMBERS
             && self.members.values().all(|it| it.topics.len() == 1)
             && topics.all(|it| it.ownerships.len() <= MAX_RANGES as usize)

@@ -11,6 +11,7 @@ use crate::kafka::{
     DELETION, KafkaChange, KafkaMember, MAX_NAME_BYTES, MAX_ROUND_BYTES, RangeCommit, Round,
     TopicCommits,
 };
+use crate::membership::MemberKind;
 use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::txn::Origin;
 use seamlog_wire::{Offset, TopicId, codec};
@@ -105,7 +106,7 @@ impl Group {
         let members = self.kafka_members().iter();
         let members = members.map(|it| it.memory_bytes() + it.assignment.len());
         let texts: usize = texts.map(String::len).chain(members).sum();
-        2 * self.topic_bytes() + texts + self.txn_state_bytes()
+        2 * self.topic_bytes() + texts + self.txn_state_bytes() + 2 * self.membership().bytes()
     }
 
     /// Whether any range has a committed or a pending offset.
@@ -125,10 +126,13 @@ impl Group {
 
     /// Returns why `change` cannot apply to this state, whoever writes it.
     pub fn refusal_of_change(&self, change: &KafkaChange) -> Option<ApplyOutcome> {
-        if !self.members.is_empty() {
+        if !self.members.is_empty() || self.has_member_of(MemberKind::Sdk) {
             return Some(ApplyOutcome::OtherKind);
         }
         match change {
+            KafkaChange::Round(_) if !self.membership().members().is_empty() => {
+                Some(ApplyOutcome::OtherKind)
+            }
             KafkaChange::Round(round) => (codec::store(round).len() > MAX_ROUND_BYTES)
                 .then_some(ApplyOutcome::Full("bytes of members and assignments")),
             KafkaChange::Offsets(topics) => self.refusal_of_commits(topics),
@@ -190,7 +194,10 @@ impl Group {
         let kafka = self.kafka.get_or_insert_default();
         (kafka.last_entry, kafka.last_writer) = (at, Some(writer.id));
         match change {
-            KafkaChange::Round(round) => kafka.round.clone_from(round),
+            KafkaChange::Round(round) => {
+                kafka.round.clone_from(round);
+                self.membership = None;
+            }
             KafkaChange::Offsets(topics) => topics.iter().for_each(|it| self.apply_commits(at, it)),
             KafkaChange::Pending(pending) => return self.add_pending(at, pending),
             KafkaChange::Alive => {}
@@ -233,6 +240,7 @@ impl Group {
     /// the metadata, and its snapshots must fit into a record of 1 MiB.
     pub(super) fn become_native(&mut self) {
         self.txn_states.clear();
+        self.membership = None;
         if let Some(kafka) = &mut self.kafka {
             kafka.round = Round {
                 generation: kafka.round.generation,

@@ -7,10 +7,12 @@
 //! - Committed offsets only rise, unless an operator resets them or their owner seeks.
 //! - Each new owner of a range has a higher term: the generation in which it got the range.
 //!
-//! These rules are for native members, which use the SDK. `kafka` has those for Kafka clients.
+//! These rules are for native members, which are those of the SDK up to release 0.3.0. `kafka` has
+//! the rules of Kafka's classic protocol, and `membership` those of all other members.
 
 mod admit;
 mod kafka;
+mod membership;
 mod ownership;
 mod topics;
 mod transactions;
@@ -20,6 +22,7 @@ pub use ownership::RangeOwnership;
 
 use super::assign::{assign, assigned_count};
 use super::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
+use super::membership::Membership;
 use kafka::KafkaState;
 use seamlog_wire::{Offset, ProducerId, TopicId};
 use serde::{Deserialize, Serialize};
@@ -85,9 +88,10 @@ pub enum ApplyOutcome {
     Fenced(Vec<u32>),
     /// Ignored, because earlier entries made it obsolete or the record is not an entry.
     Stale,
-    /// A reset was ignored, because this many members consume the topic.
+    /// A reset was ignored, because this many members consume the topic. Or a join was, because a
+    /// member has its instance name.
     InUse(usize),
-    /// Ignored, because native and Kafka members do not mix and the group has the other kind.
+    /// Ignored, because the kinds of members do not mix and the group has another kind.
     OtherKind,
     /// Ignored, because the entry would exceed the named limit.
     Full(&'static str),
@@ -116,6 +120,9 @@ pub struct Group {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "slots")]
     txn_states: BTreeMap<ProducerId, GroupTxnState>,
+    /// Set from the first such member's join until a member of another kind joins.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    membership: Option<Membership>,
 }
 
 impl Group {
@@ -127,6 +134,11 @@ impl Group {
     /// Returns a number that rises with each change of the members or of a term.
     pub fn generation(&self) -> u64 {
         self.generation
+    }
+
+    /// Whether the group has members of any kind.
+    pub fn has_members(&self) -> bool {
+        self.members.len() + self.kafka_members().len() + self.membership().members().len() > 0
     }
 
     /// Returns the native members.
@@ -208,6 +220,7 @@ impl Group {
                 self.apply_change(offset, *writer, change)
             }
             Some(GroupEntry::Marker(marker)) => self.apply_marker(offset, marker),
+            Some(GroupEntry::Membership(change)) => self.apply_membership(offset, change),
             None => ApplyOutcome::Stale,
         }
     }
@@ -273,7 +286,8 @@ impl Group {
     }
 
     fn join(&mut self, id: MemberId, member: MemberInfo, topics: &[Subscription]) -> ApplyOutcome {
-        if !self.kafka_members().is_empty() || self.pending().next().is_some() {
+        let others = self.kafka_members().len() + self.membership().members().len();
+        if others > 0 || self.pending().next().is_some() {
             return ApplyOutcome::OtherKind;
         }
         if member.label.len() > MAX_LABEL_BYTES {
@@ -340,7 +354,9 @@ impl Group {
         topic: &Subscription,
         offsets: &[(u32, Offset)],
     ) -> ApplyOutcome {
-        let subscribers = self.subscribers(&topic.topic).len() + self.kafka_members().len();
+        let subscribers = self.subscribers(&topic.topic).len()
+            + self.kafka_members().len()
+            + self.members_in_the_way(topic.id);
         if subscribers > 0 && !force {
             return ApplyOutcome::InUse(subscribers);
         }
@@ -358,6 +374,7 @@ impl Group {
             }
         }
         self.drop_pending_before(at, topic.id, &offsets.iter().map(|it| it.0).collect());
+        self.follow_reset(topic.id, offsets.iter().map(|it| it.0));
         ApplyOutcome::Applied
     }
 
@@ -389,8 +406,11 @@ impl Group {
 
     /// Panics if the state breaks a rule that must hold at every offset.
     pub fn assert_invariants(&self) {
-        let is_one_kind = self.members.is_empty() || self.kafka_members().is_empty();
-        assert!(is_one_kind, "violated: all members are of one kind");
+        let assigned = self.membership().members().len();
+        let kinds = [self.members.len(), self.kafka_members().len(), assigned];
+        let kinds = kinds.into_iter().filter(|members| *members > 0).count();
+        assert!(kinds <= 1, "violated: all members are of one kind");
+        self.membership().assert_invariants(self.generation);
         for (name, TopicState { ownerships, .. }) in &self.topics {
             let check =
                 |holds: bool, rule| assert!(holds, "violated: {rule}: {name} {ownerships:?}");

@@ -78,7 +78,9 @@ impl Group {
             Some(self.ownerships(&topic.topic).len() as u32)
         } else {
             let mut read = self.round().into_iter().flat_map(|round| &round.topics);
-            read.find(|it| it.id == topic.id).map(|it| it.ranges)
+            let assigned = self.membership().topic(topic.id);
+            let found = assigned.as_ref().or(read.find(|it| it.id == topic.id));
+            found.map(|it| it.ranges)
         };
         known.unwrap_or(topic.ranges)..topic.ranges
     }

@@ -111,10 +111,10 @@ impl Group {
         Some(ApplyOutcome::Full(what))
     }
 
-    /// Adds offsets of the SDK. Any router writes those, so they leave the group's coordinator in
-    /// place, and apply only while the group has no members.
+    /// Adds offsets of the SDK that name no member. Any router writes those, so they leave the
+    /// group's coordinator in place, and apply only while the group has no members.
     pub(super) fn add_pending_of_sdk(&mut self, at: Offset, new: &PendingCommits) -> ApplyOutcome {
-        if !self.members.is_empty() || !self.kafka_members().is_empty() {
+        if self.has_members() {
             return ApplyOutcome::OtherKind;
         }
         let refusal = self.refusal_of_pending(new);

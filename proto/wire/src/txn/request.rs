@@ -90,12 +90,16 @@ pub enum TxnRequest {
         topic: String,
         range: u32,
     },
-    /// Adds offsets of a group without members to a transaction, by range index.
+    /// Adds offsets of a group to a transaction, by range index.
     AddOffsets {
         to: TransactionName,
         group: String,
         topic: String,
         offsets: Vec<(u32, Offset)>,
+        /// The id and the epoch of the member that owns these ranges. Without it, the group must
+        /// have no members. Needs format level 5.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        member: Option<(String, u64)>,
     },
     Commit(TransactionName),
     /// Asks for a group's offsets, once no transaction can change them.

@@ -42,6 +42,14 @@ impl Chains {
         self.by_name.values().filter_map(|id| self.topics.get(id))
     }
 
+    /// Returns the topics that are not deleted and were created after `id`, oldest first.
+    pub fn topics_after(&self, id: Option<TopicId>) -> impl Iterator<Item = &TopicView> {
+        let newer = self
+            .topics
+            .range(id.map_or(TopicId(0), |it| TopicId(it.0 + 1))..);
+        newer.map(|(_, topic)| topic).filter(|topic| !topic.deleted)
+    }
+
     /// Returns the error for a client that writes or reads `range`, whose topic is deleted.
     pub fn topic_deleted(&self, range: RangeId) -> WireError {
         let topic = || self.topics.get(&self.ranges.get(&range)?.topic?);

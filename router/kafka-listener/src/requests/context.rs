@@ -1,7 +1,7 @@
 //! The context of one request.
 
 use crate::config::KafkaConfig;
-use router_service::kafka_groups::Groups;
+use router_service::coordination::Groups;
 use router_service::{Session, TxnCoordinator};
 use seamlog_wire::txn::Origin;
 use std::net::SocketAddr;

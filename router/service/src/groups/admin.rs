@@ -3,15 +3,12 @@
 //! Any router can do that, because the group's log orders these changes with those of the members
 //! and of their coordinator. A client needs the rights with which it could use that log itself.
 
-use super::failure::GroupLogError;
+use super::failure::{GroupLogError, final_without_copy};
 use super::log::GroupLog;
 use crate::process::error::unavailable;
 use crate::session::handle::Session;
 use crate::state_log::STEP_LIMIT;
-use crate::tenants::charges::Paid;
-use bytes::Bytes;
-use futures::future::BoxFuture;
-use seamlog_group::admin::{GroupAction, GroupAnswer, GroupRequest, LogId, Reset, Silence};
+use seamlog_group::admin::{GroupAction, GroupAnswer, LogId, Reset, Silence};
 use seamlog_group::state::ApplyOutcome;
 use seamlog_group::view::GroupView;
 use seamlog_wire::access::Resource;
@@ -19,40 +16,29 @@ use seamlog_wire::policy::Operation;
 use seamlog_wire::{ErrorCode, WireError};
 use tokio::time::Instant;
 
-/// A decoded request takes at most this many times its bytes.
-const DECODED_EXPANSION: usize = 8;
-
 impl Session {
-    /// Takes an encoded [`GroupRequest`], and returns the encoded [`GroupAnswer`]. A change that
-    /// fails with a retryable error may have applied.
-    pub fn manage_group(&self, _: Paid, request: Bytes) -> BoxFuture<'_, Result<Bytes, WireError>> {
-        Box::pin(async move {
-            let sent_bytes = request.len();
-            let _held = self.keep_open(DECODED_EXPANSION * sent_bytes)?;
-            let GroupRequest { log, action } = GroupRequest::decode(&request)?;
-            let operation = match action {
-                GroupAction::Describe => Operation::Read,
-                GroupAction::Reset { .. } => Operation::Write,
-                GroupAction::Delete { .. } => Operation::Delete,
-            };
-            self.check(operation, Resource::Topic(&log.topic))?;
-            if operation != Operation::Read {
-                self.wait_for_group_quota(sent_bytes).await;
+    /// Serves an operator's request of `sent_bytes`. A change that fails with a retryable error may
+    /// have applied.
+    pub(super) async fn manage_group(
+        &self,
+        log: &LogId,
+        action: GroupAction,
+        sent_bytes: usize,
+    ) -> Result<GroupAnswer, WireError> {
+        let operation = match action {
+            GroupAction::Describe => Operation::Read,
+            GroupAction::Reset { .. } | GroupAction::Member(_) => Operation::Write,
+            GroupAction::Delete { .. } => Operation::Delete,
+        };
+        self.check(operation, Resource::Topic(&log.topic))?;
+        if operation != Operation::Read {
+            self.wait_for_group_quota(sent_bytes).await;
+        }
+        self.act(log, action).await.map_err(|error| match error {
+            GroupLogError::Unavailable(error) => final_without_copy(error),
+            GroupLogError::Superseded => {
+                unavailable("a client has just changed the group; stop its consumers first")
             }
-            let answer = match self.act(&log, action).await {
-                Ok(answer) => answer.encode(),
-                Err(GroupLogError::Unavailable(mut error)) => {
-                    // No other router has a copy either.
-                    error.retryable &= !matches!(error.code, ErrorCode::NoCopy { .. });
-                    return Err(error);
-                }
-                Err(GroupLogError::Superseded) => {
-                    let why = "a client has just changed the group; stop its consumers first";
-                    return Err(unavailable(why));
-                }
-            };
-            self.requests().charge(answer.len());
-            Ok(self.keep_open(answer.len())?.attach_to(answer.into()))
         })
     }
 
@@ -78,6 +64,7 @@ impl Session {
                 log.delete(self).await?;
                 Ok(GroupAnswer::Gone)
             }
+            GroupAction::Member(_) => unreachable!("a group's task serves its members"),
         }
     }
 

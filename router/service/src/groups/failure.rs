@@ -30,3 +30,9 @@ impl From<GroupLogError> for WireError {
         }
     }
 }
+
+/// Tells the SDK not to repeat a request for a log without a copy: no other router has one either.
+pub fn final_without_copy(mut error: WireError) -> WireError {
+    error.retryable &= !matches!(error.code, ErrorCode::NoCopy { .. });
+    error
+}

@@ -1,12 +1,12 @@
 //! Reads a group's log to its true end, although a replaced primary may report an older end.
 //!
-//! An acknowledged append proves the end, but it keeps an idle group from expiring. So the router
-//! appends only if metad does not confirm the log's head.
+//! An acknowledged append proves the end, but it keeps an idle group from expiring. So for such a
+//! group the router appends only if metad does not confirm the log's head.
 
 use super::failure::GroupLogError;
 use super::log::GroupLog;
 use parking_lot::Mutex;
-use seamlog_group::entry::GroupEntry;
+use router_core::group::barrier;
 use seamlog_wire::SegmentId;
 use seamlog_wire::admin::TopicInfo;
 use seamlog_wire::traps::{self, Trap};
@@ -25,11 +25,11 @@ pub struct Freshness {
 impl Freshness {
     /// Applies every entry that was acknowledged before the call.
     pub async fn read_all(&self, log: &mut GroupLog) -> Result<(), GroupLogError> {
-        if traps::active(Trap::StaleIdleRead) || self.metad_confirms_head(log).await? {
+        let is_idle = log.state().membership().members().is_empty();
+        if is_idle && (traps::active(Trap::StaleIdleRead) || self.metad_confirms_head(log).await?) {
             return log.refresh().await;
         }
-        let no_change = GroupEntry::Forget { topics: Vec::new() };
-        log.append(vec![no_change]).await.map(drop)
+        log.append(vec![barrier()]).await.map(drop)
     }
 
     async fn metad_confirms_head(&self, log: &mut GroupLog) -> Result<bool, GroupLogError> {

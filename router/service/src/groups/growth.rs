@@ -1,4 +1,4 @@
-//! Starts a Kafka group at the beginning of each range that its topics gain (ADR 85).
+//! Starts a group at the beginning of each range that its topics gain (ADR 85).
 //!
 //! Without a commit there, a member with `auto.offset.reset=latest` would skip all that was written
 //! before it noticed the range.
@@ -6,32 +6,35 @@
 use crate::session::handle::Session;
 use router_core::Chains;
 use seamlog_group::entry::Subscription;
-use seamlog_group::kafka::{KafkaChange, PendingCommits, RangeCommit, Round, TopicCommits};
+use seamlog_group::kafka::{KafkaChange, RangeCommit, Round, TopicCommits};
 use seamlog_group::state::Group;
 use seamlog_wire::topic::MAX_RANGES;
 use std::collections::BTreeMap;
 
-/// Notes the members' topics in each round (the result of a rebalance) of `changes`. Returns the
-/// commits in added ranges, which the log needs before these changes.
-pub fn prepare(chains: &Chains, group: &Group, changes: &mut [KafkaChange]) -> Option<KafkaChange> {
-    let mut added = BTreeMap::new();
-    let mut note = |topic: &Subscription| {
-        let commits = first_commits(chains, group, topic);
-        added.extend(commits.map(|it| ((topic.id, topic.ranges), it)));
-    };
+/// Notes the members' topics in each round (the result of a rebalance) of `changes`, and returns
+/// those topics.
+pub fn note_topics(chains: &Chains, changes: &mut [KafkaChange]) -> Vec<Subscription> {
+    let mut noted = Vec::new();
     for change in changes {
-        match change {
-            KafkaChange::Round(round) => {
-                round.topics = topics_of(chains, round);
-                round.topics.iter().for_each(&mut note);
-            }
-            KafkaChange::Offsets(topics) | KafkaChange::Pending(PendingCommits { topics, .. }) => {
-                topics.iter().for_each(|it| note(&it.topic))
-            }
-            KafkaChange::Alive | KafkaChange::Name(_) => {}
+        if let KafkaChange::Round(round) = change {
+            round.topics = topics_of(chains, round);
+            noted.extend_from_slice(&round.topics);
         }
     }
-    (!added.is_empty()).then(|| KafkaChange::Offsets(added.into_values().collect()))
+    noted
+}
+
+/// Returns the commits in the ranges that the topics in `used` have gained. The log needs them
+/// before any entry that names these topics.
+pub fn starts<'a>(
+    chains: &Chains,
+    group: &Group,
+    used: impl IntoIterator<Item = &'a Subscription>,
+) -> Option<Vec<TopicCommits>> {
+    let used = BTreeMap::from_iter(used.into_iter().map(|it| ((it.id, it.ranges), it)));
+    let added = used.into_values();
+    let added = Vec::from_iter(added.filter_map(|topic| first_commits(chains, group, topic)));
+    (!added.is_empty()).then_some(added)
 }
 
 impl Session {

@@ -14,6 +14,7 @@ use seamlog_group::admin::LogId;
 use seamlog_group::entry::{GroupEntry, Writer};
 use seamlog_group::kafka::KafkaChange;
 use seamlog_group::log::is_plain_name;
+use seamlog_group::membership::Change;
 use seamlog_group::replay::Replay;
 use seamlog_group::state::{ApplyOutcome, Group};
 use seamlog_transport::clock::unix_ms;
@@ -103,11 +104,6 @@ impl GroupLog {
         self.log.charge(payer);
     }
 
-    /// Stops reading until the next call, so that no other reader waits for this one.
-    pub fn pause(&mut self) {
-        self.log.pause();
-    }
-
     /// Appends `changes` in order and reads them back. Returns the outcome of each: `Applied`,
     /// `OtherKind`, `Full`, or `Stale` for a commit in a topic that was created again.
     pub fn write(
@@ -126,7 +122,9 @@ impl GroupLog {
             return Ok(vec![ApplyOutcome::OtherKind; changes.len()]);
         }
         let writer = self.writer;
-        let mut first = Vec::from_iter(self.upkeep.forget_deleted(self.state(), &changes));
+        let commits = changes.iter().flat_map(KafkaChange::commits);
+        let used = Vec::from_iter(commits.map(|it| it.topic.clone()));
+        let mut first = Vec::from_iter(self.upkeep.forget_deleted(self.state(), &used));
         if let Some(name) = &self.hashed_name
             && self.state().name().is_none()
         {
@@ -134,11 +132,13 @@ impl GroupLog {
             first.push(GroupEntry::Kafka { writer, change });
         }
         let metadata = &self.session.cluster.metadata;
-        let starts = growth::prepare(&metadata.read(), self.state(), &mut changes);
+        let read = growth::note_topics(&metadata.read(), &mut changes);
+        let starts = growth::starts(&metadata.read(), self.state(), read.iter().chain(&used));
+        let starts = starts.map(KafkaChange::Offsets);
         let starts = starts.filter(|change| self.state().refusal_of_change(change).is_none());
         first.extend(starts.map(|change| GroupEntry::Kafka { writer, change }));
         self.append(first).await?;
-        self.upkeep.raise_copies(&changes);
+        self.upkeep.raise_copies(&used);
 
         // A change above the group's limits may not even fit into a batch.
         let (mut refusals, mut entries) = (Vec::new(), Vec::new());
@@ -152,6 +152,33 @@ impl GroupLog {
         let mut applied = self.append(entries).await?.into_iter();
         let outcomes = refusals.into_iter().map(|it| it.or_else(|| applied.next()));
         Ok(outcomes.flatten().collect())
+    }
+
+    /// Like [`Self::append_unfenced`], for a round of the members whose ranges routers assign. The
+    /// log's upkeep goes first.
+    pub fn write_for_members(
+        &mut self,
+        entries: Vec<GroupEntry>,
+    ) -> BoxFuture<'_, Result<Vec<ApplyOutcome>, GroupLogError>> {
+        Box::pin(async move {
+            if self.hashed_name.is_some() && self.state().name().is_none() {
+                self.write_changes(Vec::new()).await?;
+            }
+            let mut used = Vec::new();
+            for entry in &entries {
+                if let GroupEntry::Membership(change) = entry {
+                    used.extend(change.topics());
+                }
+            }
+            let state = self.state();
+            let mut all = Vec::from_iter(self.upkeep.forget_deleted(state, &used));
+            let starts = growth::starts(&self.session.cluster.metadata.read(), state, &used);
+            all.extend(starts.map(|it| GroupEntry::Membership(Change::Start(it))));
+            self.upkeep.raise_copies(&used);
+            let own = all.len();
+            all.extend(entries);
+            Ok(self.append_unfenced(all).await?.split_off(own))
+        })
     }
 
     /// Appends `entries` and reads them back. Returns the outcome of each.
@@ -194,7 +221,7 @@ impl GroupLog {
         })
     }
 
-    /// Evicts the SDK's members whose session has timed out, and returns whether others are left.
+    /// Evicts the members of release 0.3.0 that have timed out. Returns whether others are left.
     pub fn has_native_members(&mut self) -> BoxFuture<'_, Result<bool, GroupLogError>> {
         Box::pin(async move {
             if !self.state().members().is_empty() {
@@ -207,7 +234,8 @@ impl GroupLog {
     }
 
     /// Applies what others write. Returns when the state may have grown so much that the caller
-    /// must count its memory again. Fails if this coordinator is superseded. Cancel safe.
+    /// must count its memory again, or may concern a member that this router serves. Fails if this
+    /// coordinator is superseded. Cancel safe.
     pub fn follow(&mut self) -> BoxFuture<'_, Result<(), GroupLogError>> {
         Box::pin(async move {
             loop {
@@ -217,6 +245,9 @@ impl GroupLog {
                     return Ok(());
                 }
                 self.log.apply_next().await?;
+                if self.state().has_membership() {
+                    return self.check_fence();
+                }
             }
         })
     }

@@ -4,6 +4,7 @@ use crate::process::error::unavailable;
 use crate::state_log::StateMachine;
 use seamlog_group::entry::{Action, GroupEntry};
 use seamlog_group::log::{SNAPSHOT_BYTES, SNAPSHOT_RECORDS};
+use seamlog_group::membership::Change;
 use seamlog_group::replay::{LogRecord, Replay};
 use seamlog_group::state::{ApplyOutcome, Group};
 use seamlog_wire::{Offset, WireError};
@@ -28,6 +29,9 @@ impl StateMachine for Replay {
                 entry,
                 GroupEntry::Kafka { .. }
                     | GroupEntry::Marker(_)
+                    | GroupEntry::Membership(
+                        Change::Alive(_) | Change::Commit { .. } | Change::Pending { .. }
+                    )
                     | GroupEntry::Member {
                         act: Action::Heartbeat | Action::Commit { .. },
                         ..

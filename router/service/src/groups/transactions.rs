@@ -1,83 +1,22 @@
 //! What the coordinator of transactions needs of a group's log.
-//!
-//! The offsets that a Kafka client commits in a transaction go through the group's task. The SDK
-//! sends such offsets to any router, which writes them itself, so they apply only to a group
-//! without members.
 
 use super::freshness::Freshness;
 use super::log::GroupLog;
 use crate::process::error::unavailable;
 use crate::session::handle::Session;
-use parking_lot::Mutex;
-use seamlog_group::entry::GroupEntry;
-use seamlog_group::kafka::{KafkaChange, PendingCommits};
+use router_core::group::barrier;
 use seamlog_group::state::ApplyOutcome;
-use seamlog_transport::pool::Held;
 use seamlog_wire::meta::TopicView;
 use seamlog_wire::topic::TopicConfig;
 use seamlog_wire::txn::ProducerState;
 use seamlog_wire::{ErrorCode, Offset, RangeId, WireError};
-use std::collections::BTreeMap;
-use std::time::Duration;
-use tokio::time::Instant;
-
-/// The router keeps a group's state for this long after it has written a transaction's offsets.
-const KEPT_FOR: Duration = Duration::from_secs(5);
-
-/// The groups to which the SDK has just committed, so that its next commit replays no log. Each has
-/// the memory that its client holds for it, and the time of its last use.
-#[derive(Default)]
-pub struct OpenGroups(Mutex<BTreeMap<String, (GroupLog, Held, Instant)>>);
-
-impl OpenGroups {
-    /// Adds offsets to a transaction. The caller has checked the permissions of `client`.
-    pub async fn write(
-        &self,
-        own: &Session,
-        client: &Session,
-        group: &str,
-        model: &TopicConfig,
-        pending: PendingCommits,
-    ) -> Result<(), WireError> {
-        let kept = self.0.lock().remove(group);
-        if let Some((log, ..)) = kept {
-            // The kept state may be outdated, so only a new replay may refuse the offsets.
-            let written = self.write_to(log, client, group, pending).await;
-            return written.map_err(|error| unavailable(error.detail));
-        }
-        let log = own.create_group(client, group, model).await?;
-        self.write_to(log, client, group, pending).await
-    }
-
-    async fn write_to(
-        &self,
-        mut log: GroupLog,
-        client: &Session,
-        group: &str,
-        pending: PendingCommits,
-    ) -> Result<(), WireError> {
-        let held = client.keep_open(log.state().memory_bytes())?;
-        let outcomes = log.write(vec![KafkaChange::Pending(pending)]).await;
-        log.charge(client);
-        check(group, outcomes?.pop())?;
-        log.pause();
-        let kept = (log, held, Instant::now());
-        self.0.lock().insert(group.to_owned(), kept);
-        Ok(())
-    }
-
-    pub fn close_idle(&self) {
-        let all = &mut *self.0.lock();
-        all.retain(|_, (.., used_at)| used_at.elapsed() < KEPT_FOR);
-    }
-}
 
 /// Fails unless the state machine has applied the offsets.
-fn check(group: &str, outcome: Option<ApplyOutcome>) -> Result<(), WireError> {
+pub(super) fn check(group: &str, outcome: Option<ApplyOutcome>) -> Result<(), WireError> {
     let (code, why) = match outcome {
         Some(ApplyOutcome::Applied) => return Ok(()),
         Some(ApplyOutcome::OtherKind) => {
-            let why = "has members; stop them, or give the transaction a group of its own";
+            let why = "has members; commit with one of them, or stop them";
             (ErrorCode::InvalidArgument, why.to_owned())
         }
         Some(ApplyOutcome::Full(what)) => {
@@ -123,8 +62,7 @@ impl Session {
     /// Writes a snapshot if one is due. Nobody else does that in a log that gets only markers.
     pub(crate) async fn snapshot_group(&self, log: RangeId) -> Result<(), WireError> {
         let mut log = GroupLog::open(self, self, None, log).await?;
-        let no_change = GroupEntry::Forget { topics: Vec::new() };
-        Ok(log.append_unfenced(vec![no_change]).await.map(drop)?)
+        Ok(log.append_unfenced(vec![barrier()]).await.map(drop)?)
     }
 
     /// Returns a group's offsets in `topic`. Fails with a retryable error while some are pending.

@@ -5,7 +5,6 @@ use crate::session::handle::Session;
 use crate::state_log::STEP_LIMIT;
 use seamlog_group::ensure::KAFKA_EXPIRE_MS;
 use seamlog_group::entry::{GroupEntry, Subscription};
-use seamlog_group::kafka::{KafkaChange, TopicCommits};
 use seamlog_group::log::as_safe_as;
 use seamlog_group::state::Group;
 use seamlog_wire::RangeId;
@@ -27,18 +26,6 @@ pub struct Upkeep {
     raised_at: Option<Instant>,
 }
 
-/// Returns the topics in which `changes` commit.
-fn topics_of(changes: &[KafkaChange]) -> impl Iterator<Item = &Subscription> {
-    fn commits(change: &KafkaChange) -> &[TopicCommits] {
-        match change {
-            KafkaChange::Offsets(topics) => topics,
-            KafkaChange::Pending(pending) => &pending.topics,
-            KafkaChange::Round(_) | KafkaChange::Alive | KafkaChange::Name(_) => &[],
-        }
-    }
-    changes.iter().flat_map(commits).map(|it| &it.topic)
-}
-
 impl Upkeep {
     pub fn new(session: Session, log: RangeId) -> Self {
         Upkeep {
@@ -48,9 +35,9 @@ impl Upkeep {
         }
     }
 
-    /// Returns the entry that removes the deleted topics from `state`, if `changes` add a topic.
-    pub fn forget_deleted(&self, state: &Group, changes: &[KafkaChange]) -> Option<GroupEntry> {
-        if topics_of(changes).all(|topic| state.knows(topic)) {
+    /// Returns the entry that removes the deleted topics from `state`, if one of `used` is new.
+    pub fn forget_deleted(&self, state: &Group, used: &[Subscription]) -> Option<GroupEntry> {
+        if used.iter().all(|topic| state.knows(topic)) {
             return None;
         }
         let mut topics = Vec::new();
@@ -62,15 +49,15 @@ impl Upkeep {
         (!topics.is_empty()).then_some(GroupEntry::Forget { topics })
     }
 
-    /// Asks metad in the background for more copies of the log, if a topic of `changes` has more.
-    pub fn raise_copies(&mut self, changes: &[KafkaChange]) {
+    /// Asks metad in the background for more copies of the log, if a topic of `used` has more.
+    pub fn raise_copies(&mut self, used: &[Subscription]) {
         if self
             .raised_at
             .is_some_and(|at| at.elapsed() < RAISE_INTERVAL)
         {
             return;
         }
-        let Some(request) = self.needed_raise(changes) else {
+        let Some(request) = self.needed_raise(used) else {
             return;
         };
         self.raised_at = Some(Instant::now());
@@ -83,11 +70,11 @@ impl Upkeep {
         });
     }
 
-    fn needed_raise(&self, changes: &[KafkaChange]) -> Option<AlterTopic> {
+    fn needed_raise(&self, used: &[Subscription]) -> Option<AlterTopic> {
         let chains = self.session.cluster.metadata.read();
         let log = chains.topic_of(self.log)?;
         let mut wanted = log.config.clone();
-        for topic in topics_of(changes) {
+        for topic in used {
             if let Ok(topic) = chains.find_topic(&topic.topic, Some(topic.id)) {
                 wanted = as_safe_as(&topic.config, &wanted).applied_to(&wanted);
             }

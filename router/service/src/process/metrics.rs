@@ -73,6 +73,8 @@ seamlog_service::metric_struct! {
         pub tail_buffers_dropped: Counter,
         /// Times that the router, close to its memory limit, closed the connections of a principal.
         pub evictions: Counter,
+        /// Members of groups that this router has removed for their session or rebalance timeout.
+        pub group_members_removed: Counter,
         /// Connections refused because the peer is not a client.
         pub not_authorized: Counter,
         /// Produce streams closed because the client did not read its answers.

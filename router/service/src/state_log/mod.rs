@@ -110,11 +110,6 @@ impl<F: StateMachine> StateLog<F> {
         self.records.range()
     }
 
-    /// Leaves the feed until the next call.
-    pub fn pause(&mut self) {
-        self.records.pause();
-    }
-
     /// Charges `payer` for the entries that were read back since the last call.
     pub fn charge(&mut self, payer: &Session) {
         let bytes = std::mem::take(&mut self.unpaid_bytes);

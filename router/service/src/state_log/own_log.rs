@@ -99,10 +99,6 @@ impl OwnLog {
         Ok(base.plus(count.into()))
     }
 
-    pub fn pause(&mut self) {
-        self.feed = None;
-    }
-
     /// Waits for the next committed batches, and returns what they hold. Cancel safe.
     pub async fn read(&mut self) -> Result<Vec<LogItem>, WireError> {
         loop {

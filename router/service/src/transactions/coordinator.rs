@@ -7,7 +7,7 @@
 
 use super::log;
 use super::task::{Ask, Gauges, Inspect, Job, Task};
-use crate::groups::transactions::OpenGroups;
+use crate::groups::coordination::Groups;
 use crate::process::error::unavailable;
 use crate::session::handle::Session;
 use crate::state_log::STEP_LIMIT;
@@ -33,7 +33,7 @@ pub struct TxnCoordinator {
     /// The router's own session, because a transaction outlives its client.
     pub(super) own: Session,
     inboxes: Mutex<BTreeMap<RangeId, mpsc::Sender<Job>>>,
-    pub(super) groups: OpenGroups,
+    pub(super) groups: Arc<Groups>,
     gauges: Gauges,
     warned_at: Mutex<Option<Instant>>,
     raised_at: Mutex<Option<Instant>>,
@@ -62,11 +62,11 @@ fn inspection<T: Send + 'static>(
 }
 
 impl TxnCoordinator {
-    pub(crate) fn new(own: Session) -> Arc<Self> {
+    pub(crate) fn new(own: Session, groups: Arc<Groups>) -> Arc<Self> {
         Arc::new(TxnCoordinator {
             own,
             inboxes: Mutex::default(),
-            groups: OpenGroups::default(),
+            groups,
             gauges: Gauges::default(),
             warned_at: Mutex::default(),
             raised_at: Mutex::default(),
@@ -107,7 +107,6 @@ impl TxnCoordinator {
                 // A full inbox keeps its task running too.
                 let _ = log::find(&self.own, index).and_then(|range| self.send(range, Job::Stay));
             }
-            self.groups.close_idle();
             // The router's reports to metad carry the gauge `commit_memory_percent`.
             self.refresh_gauges();
             sleep(ADOPT_EVERY).await;

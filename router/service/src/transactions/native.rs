@@ -78,7 +78,11 @@ impl TxnCoordinator {
                 group,
                 topic,
                 offsets,
-            } => self.add_offsets(client, to, &group, &topic, offsets).await,
+                member,
+            } => {
+                self.add_offsets(client, to, (&group, member), &topic, offsets)
+                    .await
+            }
             TxnRequest::Commit(TransactionName { id, by, count }) => {
                 let origin = Origin::Counted(count);
                 native(
@@ -114,7 +118,7 @@ impl TxnCoordinator {
         self: &Arc<Self>,
         client: &Session,
         TransactionName { id, by, count }: TransactionName,
-        group: &str,
+        (group, member): (&str, Option<(String, u64)>),
         topic: &str,
         offsets: Vec<(u32, Offset)>,
     ) -> Result<TxnAnswer, WireError> {
@@ -150,9 +154,7 @@ impl TxnCoordinator {
             number: None,
             topics,
         };
-        let written = self
-            .groups
-            .write(&self.own, client, group, &view.config, pending);
+        let written = self.groups.add_offsets(client, group, member, pending);
         written.await.map(|()| TxnAnswer::Done)
     }
 }

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 use router_kafka_core::acls::Numbered;
 use router_kafka_core::group::{Description, Outcome, metadata_for};
 use router_service::Session;
-use router_service::kafka_groups::{Copied, Reply, Request};
+use router_service::coordination::{Copied, Reply, Request};
 use seamlog_transport::pool::Held;
 use seamlog_wire::access::Resource;
 use seamlog_wire::policy::Operation;

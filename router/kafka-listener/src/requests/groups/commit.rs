@@ -20,7 +20,7 @@ use kafka_protocol::messages::{
 };
 use router_kafka_core::group::Outcome;
 use router_kafka_core::txn::{failure_of, instance_of, write_error_of};
-use router_service::kafka_groups::Request;
+use router_service::coordination::Request;
 use seamlog_group::entry::Subscription;
 use seamlog_group::kafka::{MAX_METADATA_BYTES, RangeCommit, TopicCommits};
 use seamlog_wire::Offset;

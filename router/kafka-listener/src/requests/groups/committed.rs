@@ -12,7 +12,7 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest, OffsetFetchResponse, TopicName};
-use router_service::kafka_groups::{Commits, Request};
+use router_service::coordination::{Commits, Request};
 use seamlog_transport::pool::Held;
 use seamlog_wire::access::Resource;
 use seamlog_wire::policy::Operation;

@@ -2,7 +2,7 @@
 
 use kafka_protocol::protocol::StrBytes;
 use router_kafka_core::group::{Identity, Outcome};
-use router_service::kafka_groups::Copied;
+use router_service::coordination::Copied;
 use seamlog_transport::pool::Held;
 
 pub fn code<T>(outcome: &Outcome<T>) -> i16 {

@@ -15,7 +15,7 @@ use kafka_protocol::messages::{
     LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
 };
 use router_kafka_core::group::{Join, JoinAnswer, Joined, SyncRequest, metadata_for};
-use router_service::kafka_groups::Request;
+use router_service::coordination::Request;
 use seamlog_group::kafka::KafkaMember;
 
 /// From this version on, LeaveGroup has a list of members.

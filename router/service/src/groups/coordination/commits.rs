@@ -4,6 +4,7 @@ use super::request::{Commit, Commits};
 use crate::session::handle::Session;
 use router_kafka_core::group::{Outcome, ResponseError};
 use seamlog_group::kafka::{RangeCommit, TopicCommits};
+use seamlog_group::member::{MemberAnswer, Refusal};
 use seamlog_group::state::{ApplyOutcome, Group};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,4 +62,24 @@ pub fn commit_outcome(applied: &ApplyOutcome) -> Outcome<()> {
         | ApplyOutcome::Fenced(_)
         | ApplyOutcome::InUse(_) => Err(ResponseError::UnknownMemberId),
     }
+}
+
+/// Like [`commit_outcome`], for a member of KIP-848. `is_pending` is set in a transaction, whose
+/// request knows only the errors of the classic protocol.
+pub fn member_commit_outcome(said: &MemberAnswer, is_pending: bool) -> Outcome<()> {
+    let MemberAnswer::Refused(refusal) = said else {
+        return Ok(());
+    };
+    Err(match refusal {
+        Refusal::FencedEpoch | Refusal::NotOwner if is_pending => ResponseError::IllegalGeneration,
+        Refusal::FencedEpoch | Refusal::NotOwner => ResponseError::StaleMemberEpoch,
+        Refusal::Full(_) => ResponseError::InvalidCommitOffsetSize,
+        Refusal::ProducerFenced => ResponseError::InvalidProducerEpoch,
+        Refusal::AskAgain => ResponseError::CoordinatorLoadInProgress,
+        Refusal::UnknownMember
+        | Refusal::Replaced
+        | Refusal::InstanceInUse
+        | Refusal::ClassicMembers
+        | Refusal::OldMembers => ResponseError::UnknownMemberId,
+    })
 }

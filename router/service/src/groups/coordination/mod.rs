@@ -1,16 +1,21 @@
 //! Passes each request for a group to that group's task, and starts the task if needed (ADR 62).
 
 mod commits;
+mod members;
+mod native;
 mod request;
 mod shared;
+mod subscription;
 mod task;
 
-pub use request::{Commits, Copied, Reply, Request};
+pub use request::{Commits, Copied, Heartbeat, Reply, Request};
 
 use crate::session::handle::Session;
 use parking_lot::Mutex;
+use request::MemberCall;
 use router_kafka_core::group::{Outcome, ResponseError};
 use seamlog_group::kafka::MAX_NAME_BYTES;
+use seamlog_group::member::MemberAnswer;
 use seamlog_wire::access::Resource;
 use seamlog_wire::policy::Operation;
 use seamlog_wire::topic::TopicConfig;
@@ -20,14 +25,15 @@ use shared::Shared;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
-use task::{GroupTask, INBOX_REQUESTS, QueuedRequest, coordinates, task_bytes};
+use task::{GroupTask, INBOX_REQUESTS, QueuedRequest, task_bytes};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::coop::consume_budget;
 
 /// The delay between a change of the live routers and the next pass of [`Groups::adopt`].
 const ADOPT_AFTER: Duration = Duration::from_secs(10);
 
-/// The groups that this router coordinates.
+/// The groups that this router serves: those of its SDK clients, and those that it coordinates for
+/// Kafka's.
 pub struct Groups {
     /// The router's own session, because a group outlives each of its clients.
     session: Session,
@@ -39,19 +45,41 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// Starts to coordinate, until the router stops. Call it once the router is a broker.
-    pub fn start(session: Session, model: TopicConfig) -> Arc<Groups> {
-        let groups = Arc::new(Groups {
+    pub(crate) fn new(session: Session) -> Arc<Groups> {
+        Arc::new(Groups {
             session,
-            shared: Shared::new(model),
+            shared: Shared::default(),
             inboxes: Mutex::default(),
             hashed_names: Mutex::default(),
-        });
-        let own = groups.clone();
+        })
+    }
+
+    /// Starts to coordinate for Kafka's clients, until the router stops. Call it once, when the
+    /// router is a broker. A new group's log is replicated like a topic with the settings `model`.
+    pub fn serve_kafka(self: &Arc<Self>, model: TopicConfig) {
+        self.shared.model.get_or_init(|| model);
+        let own = self.clone();
         seamlog_work::spawn(async move {
             own.session.stop().run_until_cancelled(own.adopt()).await;
         });
-        groups
+    }
+
+    /// Like [`Self::ask`], for a heartbeat of KIP-848. The inner error is one that the client must
+    /// see: `InvalidArgument` for a bad pattern, `Fenced` below format level 5, and `NotAuthorized`
+    /// or `Overloaded` if metad does not create the group.
+    pub async fn heartbeat(
+        self: &Arc<Self>,
+        session: &Session,
+        name: &str,
+        heartbeat: Heartbeat,
+    ) -> Outcome<Result<MemberAnswer, WireError>> {
+        let (reply, answer) = oneshot::channel();
+        let request = Request::Member(MemberCall::Kafka(heartbeat), reply);
+        let answer = async {
+            let answer = answer.await.ok()?;
+            (!answer.as_ref().is_err_and(|error| error.retryable)).then_some(Ok(answer))
+        };
+        self.exchange(session, name, request, answer).await
     }
 
     /// Sends a request to the task of the group `name`, and waits for the answer. A change that
@@ -64,10 +92,21 @@ impl Groups {
         name: &str,
         request: impl FnOnce(Reply<T>) -> Request,
     ) -> Outcome<T> {
+        let (reply, answer) = oneshot::channel();
+        let answer = async { answer.await.ok() };
+        self.exchange(session, name, request(reply), answer).await
+    }
+
+    /// `answer` yields `None` if the task has given the request up.
+    async fn exchange<T>(
+        self: &Arc<Self>,
+        session: &Session,
+        name: &str,
+        request: Request,
+        answer: impl Future<Output = Option<Outcome<T>>>,
+    ) -> Outcome<T> {
         // A refusal never yields, so a request that names many groups could starve other tasks.
         consume_budget().await;
-        let (reply, answer) = oneshot::channel();
-        let request = request(reply);
         if matches!(request, Request::Commit { .. }) {
             session.wait_for_group_quota(request.memory_bytes()).await;
         }
@@ -96,9 +135,9 @@ impl Groups {
             () = session.until_group_withdrawn(name) => return Err(ResponseError::NotCoordinator),
         };
         match answer {
-            Ok(outcome) => outcome,
-            Err(_) if coordinates(&self.session, name) => Err(unavailable),
-            Err(_) => Err(ResponseError::NotCoordinator),
+            Some(outcome) => outcome,
+            None if self.shared.coordinates(&self.session, name) => Err(unavailable),
+            None => Err(ResponseError::NotCoordinator),
         }
     }
 
@@ -121,7 +160,7 @@ impl Groups {
         {
             return Err(ResponseError::InvalidGroupId);
         }
-        if !coordinates(&self.session, name) {
+        if !request.is_native() && !self.shared.coordinates(&self.session, name) {
             return Err(ResponseError::NotCoordinator);
         }
         let mut inboxes = self.inboxes.lock();
@@ -157,7 +196,7 @@ impl Groups {
             }
             // Senders hold this lock, so no request arrives between the check and the removal.
             let mut inboxes = self.inboxes.lock();
-            if inbox.is_empty() || !coordinates(&self.session, &name) {
+            if inbox.is_empty() || self.session.stop().is_cancelled() {
                 inboxes.remove(&name);
                 return;
             }

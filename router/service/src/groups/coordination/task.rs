@@ -1,41 +1,47 @@
-//! Drives one group's coordinator and its log.
+//! Drives one group's coordinators and its log. The classic coordinator has members only on the
+//! router that Kafka's clients are sent to.
 //!
 //! The task takes all waiting requests, writes what they changed in one append, and confirms the
 //! changes afterwards. After any failure it ends, and the next task starts from the log.
 
 use super::commits::{commit_outcome, commits_of};
-use super::request::{Copied, Reply, Request, answer};
+use super::members::Members;
+use super::request::{Copied, MemberCall, MemberReply, Reply, Request, answer};
 use super::shared::Shared;
-use crate::groups::failure::GroupLogError;
+use crate::groups::failure::{GroupLogError, final_without_copy};
 use crate::groups::log::GroupLog;
+use crate::process::error::unavailable;
 use crate::session::handle::Session;
+use router_core::group::Action;
 use router_kafka_core::group::{
     Coordinator, Description, GroupState, JoinAnswer, Outcome, Output, ResponseError, Synced,
 };
 use seamlog_group::kafka::{
     CONSUMER_PROTOCOL, KafkaChange, KafkaMember, PendingCommits, Round, TopicCommits,
 };
+use seamlog_group::member::{Caller, MemberAnswer, Refusal};
+use seamlog_group::membership::MemberKind;
 use seamlog_group::state::{ApplyOutcome, Group};
 use seamlog_transport::clock::Clock;
 use seamlog_transport::pool::Held;
+use seamlog_wire::admin::MAX_SESSION_MS;
 use seamlog_wire::policy::Operation;
 use seamlog_wire::traps::{self, Trap};
-use seamlog_wire::{ErrorCode, Tick};
-use std::collections::BTreeSet;
+use seamlog_wire::txn::{Instance, Origin};
+use seamlog_wire::{ErrorCode, Tick, WireError};
+use std::collections::{BTreeSet, VecDeque};
+use std::future::pending;
 use tokio::sync::mpsc;
 
 /// How long the task keeps a group without members open after its last use.
 const LINGER_MS: u64 = 60_000;
+/// How often the task counts the memory of a group whose members and ranges stay as they are.
+const RECOUNT_MS: u64 = 1_000;
 /// The most requests that wait for one group's task. Clients repeat further ones.
 pub const INBOX_REQUESTS: usize = 4096;
 
 /// A request with the session of its client, and the memory that it holds until its task has it.
 pub type QueuedRequest = (Session, Request, Held);
-
-/// Returns whether the router of the session `own` must serve the group `name` now.
-pub fn coordinates(own: &Session, name: &str) -> bool {
-    !own.stop().is_cancelled() && own.brokers().coordinates(name)
-}
 
 /// Estimates the memory of an empty group's task, with its log's streams and its copies of `name`.
 pub fn task_bytes(name: &str) -> usize {
@@ -49,7 +55,7 @@ pub enum TaskError {
     Log(#[from] GroupLogError),
     #[error("the group has too many {0}; split it into several groups")]
     Full(&'static str),
-    #[error("members of the Rust SDK have joined first; give the Kafka clients another group")]
+    #[error("members of another protocol have joined first; give the classic ones another group")]
     NativeMembers,
 }
 
@@ -59,16 +65,24 @@ pub struct GroupTask<'a> {
     shared: &'a Shared,
     name: &'a str,
     clock: Clock,
-    /// `None` while the group does not exist. The coordinator is empty then.
+    /// Whether this router serves the group's Kafka clients. The task ends when that changes.
+    is_coordinator: bool,
+    /// The requests that the present step has yet to take.
+    requests: VecDeque<QueuedRequest>,
+    /// `None` while the group does not exist. The coordinators are empty then.
     log: Option<GroupLog>,
     coordinator: Coordinator<Reply<JoinAnswer>, Reply<Synced>>,
+    members: Members,
     /// The admitted commits that the next append takes.
     commits: Vec<(KafkaChange, Reply<()>)>,
     /// When this task last wrote to the log. `None` makes a group with members write at once.
     written_at: Option<Tick>,
     /// When the task ends, if the group has no members then.
     idle_at: Tick,
+    /// Whether Kafka clients have been members.
     had_members: bool,
+    /// The generation whose memory `held` counts, and when to count it again.
+    counted: (u64, Tick),
     /// The group's memory. It counts against the principal that last acted as a member, or else
     /// against the first that asked.
     held: Option<Held>,
@@ -91,43 +105,85 @@ impl<'a> GroupTask<'a> {
             shared,
             name,
             clock,
+            is_coordinator: false,
+            requests: VecDeque::new(),
             log: None,
             coordinator: Coordinator::new(clock.now(), Round::default()),
+            members: Members::default(),
             commits: Vec::new(),
             written_at: None,
             idle_at: Tick(0),
             had_members: false,
+            counted: (0, Tick(0)),
             held: None,
             payer: own.clone(),
         };
-        let mut brokers = own.watch_brokers();
+        let served = task.serve(inbox).await;
+        if let Err(TaskError::Log(GroupLogError::Unavailable(error))) = &served {
+            task.fail(error.clone());
+        }
+        served
+    }
+
+    async fn serve(&mut self, inbox: &mut mpsc::Receiver<QueuedRequest>) -> Result<(), TaskError> {
+        let (own, shared, name) = (self.own, self.shared, self.name);
+        let mut brokers = own.cluster.brokers.as_ref().map(|it| it.live());
         let mut requests = Vec::new();
         inbox.recv_many(&mut requests, INBOX_REQUESTS).await;
-        while coordinates(own, name) {
-            task.step(std::mem::take(&mut requests)).await?;
-            let (Some(wake_at), Some(log)) = (task.wake_at(), task.log.as_mut()) else {
-                return task.delete_if_unused().await;
+        self.is_coordinator = shared.coordinates(own, name);
+        while !own.stop().is_cancelled() && shared.coordinates(own, name) == self.is_coordinator {
+            self.requests.extend(requests.drain(..));
+            self.step().await?;
+            let (Some(wake_at), Some(log)) = (self.wake_at(), self.log.as_mut()) else {
+                return self.delete_if_unused().await;
             };
+            let has_moved = async {
+                match &mut brokers {
+                    Some(brokers) => brokers.changed().await,
+                    None => pending().await,
+                }
+            };
+            let is_due = (self.members.deadline()).is_some_and(|at| at <= self.clock.now());
             // The inbox comes before the timer: a heartbeat that waited for a write still counts.
             tokio::select! {
                 biased;
                 () = own.stop().cancelled() => {}
-                _ = task.payer.until_evicted() => return Ok(()),
+                _ = self.payer.until_evicted() => return Ok(()),
                 followed = log.follow() => followed?,
                 _ = inbox.recv_many(&mut requests, INBOX_REQUESTS) => {}
-                Ok(()) = brokers.changed() => {}
-                () = tokio::time::sleep_until(clock.instant(wake_at)) => {}
+                Ok(()) = has_moved => {}
+                () = tokio::task::coop::consume_budget(), if is_due => {}
+                () = tokio::time::sleep_until(self.clock.instant(wake_at)) => {}
             }
+            // Other routers' entries may never pause.
+            let waiting = std::iter::from_fn(|| inbox.try_recv().ok());
+            requests.extend(waiting.take(INBOX_REQUESTS - requests.len()));
         }
         Ok(())
     }
 
-    /// Returns when the next step is due, or `None` if the group is idle.
-    fn wake_at(&self) -> Option<Tick> {
-        match self.coordinator.deadline() {
-            Some(at) => Some(self.alive_at().map_or(at, |alive| alive.min(at))),
-            None => (self.clock.now() < self.idle_at).then_some(self.idle_at),
+    /// Tells the SDK's members why the log has failed. Kafka clients only learn to ask again.
+    fn fail(self, mut error: WireError) {
+        error.retryable = true;
+        let for_sdk = final_without_copy(error);
+        for (_, request, _) in self.requests {
+            if let Request::Member(MemberCall::Sdk(..), reply) = request {
+                drop(reply.send(Err(for_sdk.clone())));
+            }
         }
+        self.members.fail(&for_sdk);
+    }
+
+    /// Returns when the next step is due, or `None` if the group is idle. A router that Kafka's
+    /// clients are not sent to stays until its last member could have timed out.
+    fn wake_at(&self) -> Option<Tick> {
+        let now = self.clock.now();
+        let is_wanted = self.is_coordinator || now < self.idle_at.after_ms(MAX_SESSION_MS);
+        let classic = self.coordinator.deadline();
+        let classic = classic.map(|at| self.alive_at().map_or(at, |alive| alive.min(at)));
+        let members = self.members.deadline().filter(|_| is_wanted);
+        let due = classic.into_iter().chain(members).min();
+        due.or((now < self.idle_at).then_some(self.idle_at))
     }
 
     /// Returns when a log with members needs an entry, so that it does not expire. After a takeover
@@ -138,33 +194,38 @@ impl<'a> GroupTask<'a> {
         let due = self
             .written_at
             .map_or(Tick(0), |at| at.after_ms(interval_ms));
-        (!log.state().kafka_members().is_empty()).then_some(due)
+        (self.is_coordinator && !log.state().kafka_members().is_empty()).then_some(due)
     }
 
-    async fn step(&mut self, requests: Vec<QueuedRequest>) -> Result<(), TaskError> {
+    async fn step(&mut self) -> Result<(), TaskError> {
         let received_at = self.clock.now();
         if self.log.is_none() {
             let own = self.own;
-            let client = requests.first().map_or(own, |it| &it.0);
+            let client = self.requests.front().map_or(own, |it| &it.0);
             let log = own.open_group(client, self.name).await?;
             self.start_from(log);
         }
-        if requests.iter().any(|(_, it, _)| it.needs_latest()) {
+        if self.is_coordinator && self.requests.iter().any(|(_, it, _)| it.needs_latest()) {
             self.read_latest().await?;
         }
         self.had_members |= self.coordinator.has_members();
         // A list of all groups must not leave all their logs open.
-        if self.coordinator.has_members()
-            || requests
-                .iter()
-                .any(|(_, it, _)| !matches!(it, Request::Describe(_) | Request::List(_)))
-        {
+        let is_use = |it: &Request| !matches!(it, Request::Describe(_) | Request::List(_));
+        if self.coordinator.has_members() || self.requests.iter().any(|(_, it, _)| is_use(it)) {
             self.idle_at = received_at.after_ms(LINGER_MS);
         }
         let mut taken = Vec::new();
-        for (client, request, held) in requests {
+        while let Some((client, request, held)) = self.requests.pop_front() {
+            if !self.is_coordinator && !request.is_native() {
+                request.refuse(ResponseError::NotCoordinator);
+                continue;
+            }
             if self.held.is_none() || request.operation() == Operation::Read {
+                let amount = self.held.as_ref().map_or(0, Held::amount);
                 taken.extend(self.held.replace(held));
+                self.held
+                    .iter_mut()
+                    .for_each(|it| it.resize(it.amount().max(amount)));
                 self.payer = client.clone();
             }
             if self.log.is_none()
@@ -180,12 +241,31 @@ impl<'a> GroupTask<'a> {
             tracing::info!(group = self.name, ?member, "a Kafka member has timed out");
         }
         self.flush().await?;
+        if let Some(log) = &mut self.log {
+            let round = self
+                .members
+                .run_round(self.clock, self.name, log, &self.payer);
+            round.await?;
+        }
+        self.count_memory();
+        drop(taken);
+        Ok(())
+    }
+
+    /// A count visits all members, so heartbeats must not cause one each.
+    fn count_memory(&mut self) {
+        let now = self.clock.now();
+        let assigned = self.state().filter(|it| it.has_membership());
+        let (generation, due) = self.counted;
+        if assigned.is_some_and(|it| it.generation() == generation && now < due) {
+            return;
+        }
+        let generation = self.state().map_or(0, Group::generation);
+        self.counted = (generation, now.after_ms(RECOUNT_MS));
         let bytes = task_bytes(self.name) + self.state_bytes();
         if let Some(held) = &mut self.held {
             held.resize(bytes);
         }
-        drop(taken);
-        Ok(())
     }
 
     /// Reads all that others have confirmed. A group with members instead writes before it
@@ -206,7 +286,11 @@ impl<'a> GroupTask<'a> {
     /// Creates the group. If metad refuses that for good, returns an error that clients show.
     async fn create(&mut self, client: &Session) -> Result<Outcome<()>, GroupLogError> {
         let (own, shared) = (self.own, self.shared);
-        let refusal = match own.create_group(client, self.name, &shared.model).await {
+        let model = shared
+            .model
+            .get()
+            .expect("only Kafka clients create groups here");
+        let refusal = match own.create_group(client, self.name, model).await {
             Err(GroupLogError::Unavailable(error)) if !error.retryable => error,
             created => {
                 self.start_from(Some(created?));
@@ -229,12 +313,15 @@ impl<'a> GroupTask<'a> {
     }
 
     fn state_bytes(&self) -> usize {
-        self.state().map_or(0, Group::memory_bytes) + self.coordinator.memory_bytes()
+        let coordinators = self.coordinator.memory_bytes() + self.members.memory_bytes();
+        self.state().map_or(0, Group::memory_bytes) + coordinators
     }
 
     fn start_from(&mut self, log: Option<GroupLog>) {
         let round = log.as_ref().and_then(|it| it.state().round().cloned());
+        let round = round.filter(|_| self.is_coordinator);
         self.coordinator = Coordinator::new(self.clock.now(), round.unwrap_or_default());
+        self.members = Members::default();
         self.log = log;
     }
 
@@ -244,9 +331,40 @@ impl<'a> GroupTask<'a> {
 
     async fn take(&mut self, client: &Session, request: Request) -> Result<(), TaskError> {
         let now = self.clock.now();
+        let is_assigned = self.state().is_some_and(Group::has_membership);
+        let is_assigned = is_assigned && !self.coordinator.has_members();
         match request {
+            Request::Member(call, reply) => self.take_member(client, call, reply).await?,
+            Request::AddOffsets(pending, reply) if self.log.is_some() => {
+                let outcomes = self.write(vec![KafkaChange::Pending(pending)]).await?;
+                drop(reply.send(outcomes[0].clone()));
+            }
+            Request::AddOffsets(..) => {}
+            Request::Commit {
+                who,
+                generation: epoch @ 0..,
+                topics,
+                transaction,
+                reply,
+            } if is_assigned => {
+                let from = Caller {
+                    id: who.member,
+                    instance: who.instance,
+                    epoch: epoch as u64,
+                };
+                let action = match transaction {
+                    Some(of) => Action::Pending(pending_in(of, topics)),
+                    None => Action::Commit(topics),
+                };
+                self.members.commit(from, action, reply);
+            }
+            Request::Commit {
+                transaction: None,
+                reply,
+                ..
+            } if self.has_assigned_members() => answer(reply, Err(ResponseError::UnknownMemberId)),
             Request::Join(join, reply) => {
-                if self.has_native_members().await? {
+                if self.has_assigned_members() || self.has_native_members().await? {
                     answer(reply, Err(ResponseError::InconsistentGroupProtocol));
                 } else {
                     self.coordinator.join(now, join, reply);
@@ -267,16 +385,11 @@ impl<'a> GroupTask<'a> {
                 who,
                 generation,
                 topics,
-                transaction: Some((by, origin, number)),
+                transaction: Some(of),
                 reply,
             } => match self.coordinator.admit_pending(now, &who, generation) {
                 Ok(()) => {
-                    let pending = PendingCommits {
-                        by,
-                        origin,
-                        number,
-                        topics,
-                    };
+                    let pending = pending_in(of, topics);
                     self.commits.push((KafkaChange::Pending(pending), reply));
                 }
                 Err(error) => answer(reply, Err(error)),
@@ -327,6 +440,41 @@ impl<'a> GroupTask<'a> {
             Request::Delete(reply) => answer(reply, self.delete(client).await?),
         }
         Ok(())
+    }
+
+    async fn take_member(
+        &mut self,
+        client: &Session,
+        call: MemberCall,
+        reply: MemberReply,
+    ) -> Result<(), GroupLogError> {
+        let refused = |why| Ok(MemberAnswer::Refused(why));
+        let gone = || WireError::refused(ErrorCode::TopicDeleted, "the group was deleted");
+        let said = match (&mut self.log, &call) {
+            (None, MemberCall::Sdk(..)) => Err(gone()),
+            (None, MemberCall::Kafka(_) | MemberCall::Pending(..)) => {
+                refused(Refusal::UnknownMember)
+            }
+            (Some(log), MemberCall::Sdk(id, _)) if *id < log.id.id => Err(gone()),
+            (Some(log), MemberCall::Sdk(id, _)) if *id > log.id.id => {
+                Err(unavailable("this router has not seen the group yet"))
+            }
+            (Some(_), _) if call.is_join() && self.coordinator.has_members() => {
+                refused(Refusal::ClassicMembers)
+            }
+            (Some(log), _) => {
+                self.had_members |= matches!(call, MemberCall::Kafka(_));
+                return self.members.take(log, client, call, reply).await;
+            }
+        };
+        drop(reply.send(said));
+        Ok(())
+    }
+
+    /// Whether the group has members whose ranges routers assign.
+    fn has_assigned_members(&self) -> bool {
+        let has_some = |it: &Group| !it.membership().members().is_empty();
+        self.state().is_some_and(has_some)
     }
 
     /// Writes the admitted commits and a rebalance's result, and then answers the waiting clients.
@@ -414,13 +562,21 @@ impl<'a> GroupTask<'a> {
         if self.log.is_none() {
             return Ok(Err(ResponseError::GroupIdNotFound));
         }
-        if self.has_native_members().await? {
+        let has_sdk = self
+            .state()
+            .is_some_and(|it| it.has_member_of(MemberKind::Sdk));
+        if has_sdk || self.has_native_members().await? {
             return Ok(Err(ResponseError::NonEmptyGroup));
         }
-        let subscribed = match self.coordinator.subscriptions() {
+        let mut subscribed = match self.coordinator.subscriptions() {
             Ok(subscribed) => subscribed,
             Err(error) => return Ok(Err(error)),
         };
+        let assigned = self
+            .state()
+            .into_iter()
+            .flat_map(|it| it.membership().topics());
+        subscribed.extend(assigned.map(|(_, it)| it.name.clone()));
         topics.retain(|it| !subscribed.contains(&it.topic.topic));
         let outcomes = self.write(vec![KafkaChange::Offsets(topics)]).await?;
         Ok(outcomes
@@ -431,7 +587,8 @@ impl<'a> GroupTask<'a> {
 
     async fn delete(&mut self, client: &Session) -> Result<Outcome<()>, TaskError> {
         self.flush().await?;
-        if self.coordinator.has_members() || self.has_native_members().await? {
+        let has_members = self.coordinator.has_members() || self.has_assigned_members();
+        if has_members || self.has_native_members().await? {
             return Ok(Err(ResponseError::NonEmptyGroup));
         }
         let Some(log) = self.log.take() else {
@@ -443,14 +600,26 @@ impl<'a> GroupTask<'a> {
     }
 
     /// Deletes a group whose members have left without a commit, because each log is a topic.
-    async fn delete_if_unused(self) -> Result<(), TaskError> {
-        let is_unused = |it: &Group| !it.has_commits() && it.members().is_empty();
+    async fn delete_if_unused(&mut self) -> Result<(), TaskError> {
+        let is_unused = |it: &Group| !it.has_commits() && !it.has_members();
         if self.had_members
-            && let Some(log) = self.log.filter(|it| is_unused(it.state()))
+            && let Some(log) = self.log.take_if(|it| is_unused(it.state()))
         {
             log.delete(self.own).await?;
         }
         Ok(())
+    }
+}
+
+fn pending_in(
+    (by, origin, number): (Instance, Origin, Option<u64>),
+    topics: Vec<TopicCommits>,
+) -> PendingCommits {
+    PendingCommits {
+        by,
+        origin,
+        number,
+        topics,
     }
 }
 

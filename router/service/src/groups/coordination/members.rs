@@ -1,0 +1,245 @@
+//! Drives the coordinator of the members whose ranges routers assign (ADR 120). It is a part of a
+//! group's task, and runs on each router that serves such a member.
+
+use super::commits::member_commit_outcome;
+use super::request::{Heartbeat, MemberCall, MemberReply, Reply, answer};
+use super::subscription::{Patterns, subscription};
+use crate::groups::failure::GroupLogError;
+use crate::groups::log::GroupLog;
+use crate::process::error::unavailable;
+use crate::session::handle::Session;
+use router_core::group::{Action, Call, Coordinator, Released, barrier};
+use seamlog_group::kafka::{RangeCommit, TopicCommits};
+use seamlog_group::member::{Caller, MemberAction, MemberAnswer, MemberRequest, Refusal};
+use seamlog_group::membership::{MemberKind, MemberSpec, RangeKey};
+use seamlog_group::state::Group;
+use seamlog_transport::clock::Clock;
+use seamlog_wire::codec::LEVEL_OF_0_4;
+use seamlog_wire::{ErrorCode, Offset, Tick, WireError};
+use std::collections::BTreeMap;
+
+/// Takes a coordinator's answer to the one who asked.
+pub enum Asker {
+    Member(MemberReply),
+    /// A Kafka client's commit, and whether it is part of a transaction.
+    KafkaCommit(Reply<()>, bool),
+}
+
+impl Asker {
+    fn answer(self, result: Result<MemberAnswer, WireError>) {
+        match (self, result) {
+            (Asker::Member(reply), result) => drop(reply.send(result)),
+            (Asker::KafkaCommit(reply, is_pending), Ok(said)) => {
+                answer(reply, member_commit_outcome(&said, is_pending));
+            }
+            (Asker::KafkaCommit(..), Err(_)) => {}
+        }
+    }
+}
+
+/// What a request needs of the coordinator.
+enum Need {
+    Call(Box<Call>),
+    Watch { id: String, generation: u64 },
+    Refuse(Refusal),
+}
+
+#[derive(Default)]
+pub struct Members {
+    coordinator: Coordinator<Asker>,
+    patterns: Patterns,
+}
+
+impl Members {
+    pub fn deadline(&self) -> Option<Tick> {
+        self.coordinator.deadline()
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.patterns.memory_bytes()
+    }
+
+    /// Takes a Kafka client's commit, whose permissions the listener has checked.
+    pub fn commit(&mut self, from: Caller, action: Action, reply: Reply<()>) {
+        let is_pending = matches!(action, Action::Pending(_));
+        let call = Call {
+            from,
+            wanted: None,
+            action,
+        };
+        let asker = Asker::KafkaCommit(reply, is_pending);
+        self.coordinator.take(call, asker);
+    }
+
+    /// Takes a request for the next round.
+    pub async fn take(
+        &mut self,
+        log: &mut GroupLog,
+        client: &Session,
+        call: MemberCall,
+        reply: MemberReply,
+    ) -> Result<(), GroupLogError> {
+        if let Err(error) = require_level(log) {
+            Asker::Member(reply).answer(Err(error));
+            return Ok(());
+        }
+        if call.is_join() {
+            log.has_native_members().await?;
+        } else if let MemberCall::Kafka(Heartbeat { from, .. }) = &call
+            && self.coordinator.member(log.state(), &from.id).is_none()
+        {
+            // A heartbeat has only what changes, so the rest must come from the latest state.
+            log.append_unfenced(vec![barrier()]).await?;
+        }
+        let group = log.state();
+        let asker = Asker::Member(reply);
+        match self.prepare(group, client, call).await {
+            Ok(Need::Call(call)) => self.coordinator.take(*call, asker),
+            Ok(Need::Watch { id, generation }) => {
+                if let Some(woken) = self.coordinator.watch(group, id, generation, asker) {
+                    woken.answer(Ok(MemberAnswer::Done));
+                }
+            }
+            Ok(Need::Refuse(why)) => asker.answer(Ok(MemberAnswer::Refused(why))),
+            Err(error) => asker.answer(Err(error)),
+        }
+        Ok(())
+    }
+
+    async fn prepare(
+        &mut self,
+        group: &Group,
+        client: &Session,
+        call: MemberCall,
+    ) -> Result<Need, WireError> {
+        let known = self.coordinator.member(group, &call.caller().id);
+        let stored = known.map(|it| it.spec.clone());
+        let (from, spec, action) = match call {
+            MemberCall::Kafka(heartbeat) => {
+                let spec = heartbeat.spec(stored);
+                (heartbeat.from, spec, heartbeat.action)
+            }
+            MemberCall::Pending(from, offsets) => (from, None, Action::Pending(offsets)),
+            MemberCall::Sdk(_, MemberRequest { from, action }) => match action {
+                MemberAction::Join {
+                    label,
+                    session_timeout_ms,
+                    topics,
+                } => {
+                    let spec = MemberSpec {
+                        id: from.id.clone(),
+                        instance: from.instance.clone(),
+                        kind: MemberKind::Sdk,
+                        client_id: label,
+                        client_host: String::new(),
+                        session_timeout_ms,
+                        rebalance_timeout_ms: None,
+                        assignor: None,
+                        names: topics.into_iter().collect(),
+                        pattern: None,
+                    };
+                    (from, Some(spec), Action::Join)
+                }
+                MemberAction::Heartbeat { released } => {
+                    (from, stored, Action::Heartbeat(Released::These(released)))
+                }
+                MemberAction::Commit { offsets } => match commits(group, client, offsets) {
+                    Some(topics) => (from, stored, Action::Commit(topics)),
+                    None => return Ok(Need::Refuse(Refusal::NotOwner)),
+                },
+                MemberAction::Seek { range, to } => {
+                    match commits(group, client, vec![(range, to)]).and_then(|mut it| it.pop()) {
+                        Some(to) => (from, stored, Action::Seek(to)),
+                        None => return Ok(Need::Refuse(Refusal::NotOwner)),
+                    }
+                }
+                MemberAction::Leave => (from, None, Action::Leave { returns: false }),
+                MemberAction::Watch { generation } => {
+                    let id = from.id;
+                    return Ok(Need::Watch { id, generation });
+                }
+            },
+        };
+        let mut wanted = None;
+        if let Some(spec) = spec {
+            let topics = (self.patterns).resolve(client, &spec, group.membership(), known);
+            let topics = topics.await?;
+            wanted = Some((spec, topics));
+        }
+        let call = Call {
+            from,
+            wanted,
+            action,
+        };
+        Ok(Need::Call(Box::new(call)))
+    }
+
+    /// Runs one round of the coordinator, whose entries `payer` pays for.
+    pub async fn run_round(
+        &mut self,
+        clock: Clock,
+        name: &str,
+        log: &mut GroupLog,
+        payer: &Session,
+    ) -> Result<(), GroupLogError> {
+        let round = self.coordinator.plan(clock.now(), log.state());
+        for (asker, said) in round.answers {
+            asker.answer(Ok(said));
+        }
+        if round.entries.is_empty() {
+            return Ok(());
+        }
+        let outcomes = log.write_for_members(round.entries).await;
+        log.charge(payer);
+        for (member, why) in self.coordinator.confirm(clock.now(), &outcomes?) {
+            payer.cluster.process.metrics.group_members_removed.inc();
+            tracing::info!(group = name, member, ?why, "removed a member");
+        }
+        Ok(())
+    }
+
+    /// Ends all calls, because the task does.
+    pub fn fail(self, error: &WireError) {
+        for asker in self.coordinator.into_handles() {
+            asker.answer(Err(error.clone()));
+        }
+    }
+}
+
+/// Fails until all routers can read the entries of such members.
+fn require_level(log: &GroupLog) -> Result<(), WireError> {
+    match log.session.cluster.identity.level() {
+        level if level >= LEVEL_OF_0_4 || log.state().has_membership() => Ok(()),
+        0 => Err(unavailable("this router has not heard from metad yet")),
+        _ => {
+            let detail = "the cluster still runs in the format of release 0.3.0, which has no such \
+                          groups; run `seam cluster finish-upgrade`";
+            Err(WireError::refused(ErrorCode::Fenced, detail))
+        }
+    }
+}
+
+/// Sorts a member's offsets by topic. Returns `None` if one of their topics or ranges is unknown.
+fn commits(
+    group: &Group,
+    client: &Session,
+    offsets: Vec<(RangeKey, Offset)>,
+) -> Option<Vec<TopicCommits>> {
+    let mut by_topic = BTreeMap::<_, Vec<_>>::new();
+    for (key, offset) in offsets {
+        by_topic.entry(key.topic).or_default().push(RangeCommit {
+            range: key.range,
+            offset: Some(offset),
+            metadata: String::new(),
+        });
+    }
+    let chains = client.cluster.metadata.read();
+    let topics = by_topic.into_iter().map(|(id, commits)| {
+        let current = chains.topic_by_id(id).map(subscription);
+        let both = group.membership().topic(id).into_iter().chain(current);
+        let topic = both.max_by_key(|it| it.ranges)?;
+        let fits = commits.iter().all(|it| it.range < topic.ranges);
+        fits.then(|| TopicCommits::new(topic, commits))
+    });
+    topics.collect()
+}
