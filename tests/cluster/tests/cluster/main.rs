@@ -32,7 +32,7 @@ mod hosts;
 mod identity;
 mod kafka_brokers;
 mod kafka_client;
-mod coordination;
+mod kafka_groups;
 mod kafka_tools;
 mod links_and_disks;
 mod loss;

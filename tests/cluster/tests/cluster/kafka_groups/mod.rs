@@ -105,7 +105,7 @@ fn a_heartbeat_and_a_leave_wait_behind_a_join_only_on_its_connection() {
 }
 
 #[test]
-fn coordination_meet_operators_and_native_members() {
+fn kafka_groups_meet_operators_and_native_members() {
     let cluster = with_events(SMALL);
     let router = routers(&cluster)[0];
     an_operator_sees_and_resets_a_group(&cluster, router);
