@@ -15,10 +15,7 @@ const TOPIC: &str = "example-orders";
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
     let client = Client::connect(ClientConfig::load(file)?)?;
-    let options = TopicOptions {
-        ranges: Some(2),
-        ..TopicOptions::default()
-    };
+    let options = TopicOptions::new().ranges(2);
     client
         .admin()
         .create_topic_if_missing(TOPIC, options)
@@ -33,7 +30,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         pending.push((order, producer.send(record).await?));
     }
     for (order, ack) in pending {
-        let Ack { range, offset } = ack.await?;
+        let Ack { range, offset, .. } = ack.await?;
         println!("order {order} is in range {range} at offset {offset}");
     }
     producer.close().await?;

@@ -1,6 +1,6 @@
 //! The client: holds settings and certificates, and creates producers, consumers and admin handles.
 
-use crate::admin::Admin;
+use crate::admin::{Admin, Operator};
 use crate::config::ClientConfig;
 use crate::connection::RouterConnector;
 use crate::consumer::ConsumerBuilder;
@@ -10,7 +10,7 @@ use crate::linger::LingerTimer;
 use crate::metrics::{ClientMetrics, Counters};
 use crate::producer::ProducerBuilder;
 use crate::query::RangeQuery;
-use crate::transaction::{TransactionalBuilder, Transactions};
+use crate::transaction::TransactionalBuilder;
 use seamlog_transport::clock::Clock;
 use seamlog_transport::cluster::KnownCluster;
 use seamlog_transport::grpc::GrpcConfig;
@@ -73,6 +73,7 @@ impl fmt::Debug for Client {
 
 /// The ends of a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Offsets {
     /// The log start: the first offset that the range still has.
     pub earliest: Offset,
@@ -127,6 +128,7 @@ impl Client {
         Ok(Client { inner })
     }
 
+    /// Returns the settings of this client.
     pub fn config(&self) -> &ClientConfig {
         &self.inner.config
     }
@@ -142,9 +144,16 @@ impl Client {
         self.metrics().tails_stuck
     }
 
-    /// Returns the handle that manages topics and nodes.
+    /// Returns the handle that manages topics, ACLs, users and quotas.
     pub fn admin(&self) -> Admin {
-        Admin::new(self.clone())
+        let operator = self.operator();
+        Admin { operator }
+    }
+
+    /// Returns the handle of Seamlog's own tools, which any release may change.
+    #[doc(hidden)]
+    pub fn operator(&self) -> Operator {
+        Operator::new(self.clone())
     }
 
     /// Returns the handle that lists, describes, resets and deletes consumer groups.
@@ -161,12 +170,6 @@ impl Client {
     /// Starts to configure a producer that writes in transactions, under the transactional id `id`.
     pub fn transactional(&self, id: impl Into<String>) -> TransactionalBuilder {
         TransactionalBuilder::new(self.clone(), id.into())
-    }
-
-    /// Returns the handle that lists, describes and aborts transactions.
-    pub fn transactions(&self) -> Transactions {
-        let client = self.clone();
-        Transactions { client }
     }
 
     /// Starts to configure a consumer of `topic`.

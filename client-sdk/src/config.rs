@@ -5,7 +5,6 @@ use seamlog_transport::TlsPaths;
 use seamlog_transport::config::load_toml;
 use seamlog_transport::quic::QuicConfig;
 use serde::{Deserialize, Serialize};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// A router or a metad member to connect to.
@@ -41,10 +40,17 @@ pub struct DevConfig {
 impl DevConfig {
     /// Whether `netns` is set, and this process is outside that namespace or cannot inspect it. The
     /// cluster's addresses would then lead to other hosts.
+    #[cfg(unix)]
     fn is_elsewhere(&self) -> bool {
+        use std::os::unix::fs::MetadataExt;
         let id = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
         let differs = |theirs| Some(theirs) != id(Path::new("/proc/self/ns/net"));
         self.netns.iter().any(|netns| id(netns).is_none_or(differs))
+    }
+
+    #[cfg(not(unix))]
+    fn is_elsewhere(&self) -> bool {
+        self.netns.is_some()
     }
 }
 
@@ -65,6 +71,7 @@ impl DevConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct ClientConfig {
     /// The routers for producing and consuming. The client starts with a random one, and moves to
     /// another after a failure or to even out their load. One entry is enough for routers behind a
@@ -89,6 +96,7 @@ pub struct ClientConfig {
     /// the directory of the settings file.
     pub tls: TlsPaths,
     /// Tuning of the QUIC connections to routers.
+    #[doc(hidden)]
     #[serde(default)]
     pub quic: QuicConfig,
     /// How long the client waits for one router to accept a connection before it tries the next, in
@@ -126,13 +134,13 @@ impl ClientConfig {
     /// # seamlog::example::run(async |client, _| {
     /// # let ClientConfig { routers, metad, tls, .. } = client.config().clone();
     /// # let (addr, TlsPaths { ca, cert, key, .. }) = (routers[0].addr.clone(), tls);
-    /// use seamlog::{Client, ClientConfig, Peer, QuicConfig, TlsPaths};
+    /// use seamlog::{Client, ClientConfig, Peer, TlsPaths};
     /// let any_router = Peer { name: "router".into(), addr };
     /// let mut config = ClientConfig::new(vec![any_router], metad, TlsPaths::new(ca, cert, key));
-    /// config.quic = QuicConfig { keep_alive_ms: 200, ..config.quic };
+    /// config.request_timeout_ms = 5_000;
     /// let client = Client::connect(config)?;
     /// client.connect_router().await?;
-    /// assert_eq!(client.config().quic.keep_alive_ms, 200);
+    /// assert_eq!(client.config().request_timeout_ms, 5_000);
     /// # Ok(()) });
     /// ```
     pub fn new(routers: Vec<Peer>, metad: Vec<Peer>, tls: TlsPaths) -> Self {
@@ -223,6 +231,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn a_file_with_a_dev_section_loads_and_works_only_in_its_network() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("client.toml");

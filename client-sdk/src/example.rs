@@ -2,7 +2,7 @@
 //! `SEAM_EXAMPLES`. Use a cluster that is there only for them: they remove its node 4 and change
 //! metad's members.
 
-use crate::{Client, ClientConfig, Record, TopicConfig};
+use crate::{Client, ClientConfig, Record, TopicOptions};
 use std::time::Duration;
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
@@ -32,7 +32,7 @@ async fn prepare() -> Result<(Client, String), Box<dyn std::error::Error>> {
     let topic = format!("example-{:x}", rand::random::<u64>());
     client
         .admin()
-        .create_topic(&topic, TopicConfig::default())
+        .create_topic(&topic, TopicOptions::new())
         .await?;
     let producer = client.producer(&topic).build().await?;
     drop(["a", "b", "c"].map(|value| producer.submit(Record::new(value))));

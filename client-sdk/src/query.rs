@@ -147,7 +147,7 @@ pub(crate) struct FoundTopic {
 pub(crate) async fn find_topic(client: &Client, topic: &str) -> Result<FoundTopic, Error> {
     let head_start = (client.request_timeout() / 2).min(METAD_HEAD_START);
     let ask_metad = async {
-        let described = client.admin().describe_heads(topic).await;
+        let described = client.operator().describe_heads(topic).await;
         let found = described.map(|info| FoundTopic {
             id: TopicId(info.id),
             ranges: info.config.ranges,

@@ -6,20 +6,24 @@ use seamlog_wire::Offset;
 use std::sync::Arc;
 
 /// The position of a record that is stored as safely as the topic's `ack` and `ack_quorum` demand.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub struct Ack {
     /// Index of the range in its topic, from 0.
     pub range: u32,
+    /// The position of the record in its range.
     pub offset: Offset,
 }
 
-/// A record read from a topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A record read from a topic. To make one in a test, fill the fields of its `default()`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConsumedRecord {
     /// The name of the topic. All records of a consumer share the text.
     pub topic: Arc<str>,
     /// Index of the range in its topic, from 0.
     pub range: u32,
+    /// The position of the record in its range.
     pub offset: Offset,
     /// The time that the producer set, in milliseconds since the Unix epoch.
     pub timestamp_ms: i64,

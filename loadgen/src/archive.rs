@@ -6,7 +6,7 @@ use crate::report::claim::JudgedClaim;
 use crate::target::{Target, TargetConsumer, TargetProducer};
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, stream};
-use seamlog::TopicConfig;
+use seamlog::unstable::TopicConfig;
 use std::time::Duration;
 
 const RECORD_BYTES: u64 = 4096;

@@ -8,7 +8,7 @@ use crate::drive::topic::OpenLoop;
 use crate::{cluster::ProducerArgs, report::contract::RunConfig};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser};
-use seamlog::{AckMode, Anticipation, Placement, TopicConfig};
+use seamlog::unstable::{AckMode, Anticipation, Placement, TopicConfig};
 use seamlog_wire::units::{parse_bytes, parse_duration};
 use std::{path::PathBuf, time::Duration};
 

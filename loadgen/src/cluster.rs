@@ -9,7 +9,8 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::Map, stream};
 use loadgen_history::ChainSegment;
 use parking_lot::Mutex;
-use seamlog::{Ack, AlterTopic, Certainty, ErrorCode, Offset, ReadFrom, SendError, TopicConfig};
+use seamlog::unstable::{AlterTopic, TopicConfig};
+use seamlog::{Ack, Certainty, ErrorCode, Offset, ReadFrom, SendError};
 use seamlog::{GroupAdminError, ProducerBuilder};
 use seamlog_wire::units::parse_duration;
 use std::time::{Duration, Instant};
@@ -91,7 +92,7 @@ impl ClusterTarget {
 
     /// Returns the id of the topic with this name, if there is one.
     pub async fn topic_id(&self, topic: &str) -> Result<Option<u64>, TargetError> {
-        match self.client.admin().describe_topic(topic).await {
+        match self.client.operator().describe_topic(topic).await {
             Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(None),
             found => Ok(Some(found.map_err(failed("describing", topic))?.id)),
         }
@@ -117,7 +118,7 @@ impl ClusterTarget {
     /// Deletes a created topic, unless somebody has put another one in its place. If that fails,
     /// prints a message and keeps the topic on the list.
     pub async fn delete_topic(&self, topic: &str) {
-        let admin = self.client.admin();
+        let admin = self.client.operator();
         let id_of = |own: &OwnTopic| own.id.filter(|_| own.name == topic);
         let own_id = self.created.lock().iter().find_map(id_of);
         let deleted = match admin.describe_topic(topic).await {
@@ -144,7 +145,7 @@ impl Target for ClusterTarget {
     type Consumer = seamlog::Consumer;
 
     async fn create_topic(&self, topic: &str, config: &TopicConfig) -> Result<(), TargetError> {
-        let admin = self.client.admin();
+        let admin = self.client.operator();
         // The topic may also exist after an interruption or an indeterminate error.
         let name = topic.to_owned();
         self.created.lock().push(OwnTopic { name, id: None });
@@ -194,7 +195,7 @@ impl Target for ClusterTarget {
     }
 
     async fn chain(&self, topic: &str) -> Result<Vec<ChainSegment>, TargetError> {
-        let described = self.client.admin().describe_topic(topic).await;
+        let described = self.client.operator().describe_topic(topic).await;
         let ranges = described.map_err(failed("describing", topic))?.ranges;
         let chain = ranges.iter().take(1).flat_map(|range| range.chain());
         let chain = chain.map(|segment| ChainSegment {
@@ -207,7 +208,7 @@ impl Target for ClusterTarget {
     }
 
     async fn roll(&self, topic: &str) -> Result<(), TargetError> {
-        let heads = self.client.admin().roll_topic(topic, Some(0)).await;
+        let heads = self.client.operator().roll_topic(topic, Some(0)).await;
         let mut heads = heads.map_err(failed("rolling", topic))?;
         let asked = Instant::now();
         while !heads.is_empty() {
@@ -224,7 +225,7 @@ impl Target for ClusterTarget {
     }
 
     async fn roll_history(&self, topic: &str) -> Result<Vec<Roll>, TargetError> {
-        let rolls = self.client.admin().roll_history(topic, 0).await;
+        let rolls = self.client.operator().roll_history(topic, 0).await;
         let rolls = rolls.map_err(failed("reading the rolls of", topic))?;
         Ok(rolls.into_iter().map(Roll::from).collect())
     }
@@ -236,7 +237,7 @@ impl Target for ClusterTarget {
             ..AlterTopic::default()
         };
         let start = Instant::now();
-        let altered = self.client.admin().alter_topic(topic, change).await;
+        let altered = self.client.operator().alter_topic(topic, change).await;
         altered.map_err(failed("timing a metadata call on", topic))?;
         Ok(start.elapsed())
     }

@@ -164,7 +164,7 @@ async fn dispatch(cli: Cli) -> Result<u8> {
             let (cluster, machine) = Connection::open(&args.cluster).await?;
             let work = tenants::run(&cluster.target, args, cluster.lab()?, machine);
             let report = cluster.run(work, ratio::render).await;
-            let cleaned = tenants::clean_up(&cluster.target.client.admin()).await;
+            let cleaned = tenants::clean_up(&cluster.target.client.operator()).await;
             (
                 args.cluster.no_fail,
                 report.and_then(|it| cleaned.map(|()| it))?,

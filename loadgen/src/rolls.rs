@@ -62,8 +62,8 @@ impl Roll {
     }
 }
 
-impl From<seamlog::RollRecord> for Roll {
-    fn from(record: seamlog::RollRecord) -> Self {
+impl From<seamlog::unstable::RollRecord> for Roll {
+    fn from(record: seamlog::unstable::RollRecord) -> Self {
         Roll {
             segment: record.segment.0,
             next: record.next.0,

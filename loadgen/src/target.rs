@@ -4,7 +4,8 @@
 use crate::rolls::Roll;
 use bytes::Bytes;
 use loadgen_history::ChainSegment;
-use seamlog::{Certainty, TopicConfig};
+use seamlog::Certainty;
+use seamlog::unstable::TopicConfig;
 use std::{ops::Range, time::Duration};
 use thiserror::Error;
 

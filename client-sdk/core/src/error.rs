@@ -10,13 +10,15 @@ use thiserror::Error;
 /// The producer has already retried where that could help, so the error is final for the record.
 /// Sending the record again after a [`Certainty::Indeterminate`] error may write it twice.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
 pub struct SendError {
     /// `Definite`: the record is not in the log and never will be. `Indeterminate`: the record may
     /// be in the log, or may still get there.
     pub certainty: Certainty,
     /// Whether sending the record again later may succeed.
     pub retryable: bool,
-    pub code: ErrorCode,
+    /// What went wrong.
+    pub code: crate::ErrorCode,
     /// A human-readable cause and remedy. All records of a batch share the text.
     pub detail: Arc<str>,
 }
@@ -46,12 +48,13 @@ impl SendError {
     }
 }
 
+#[doc(hidden)]
 impl From<WireError> for SendError {
     fn from(error: WireError) -> Self {
         SendError {
             certainty: error.certainty,
             retryable: error.retryable,
-            code: error.code,
+            code: error.code.into(),
             detail: error.detail.into(),
         }
     }

@@ -13,13 +13,18 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod accumulate;
+#[deny(missing_docs)]
+mod code;
+#[deny(missing_docs)]
 mod error;
 pub mod group;
 pub mod partition;
 pub mod producer;
+#[deny(missing_docs)]
 mod record;
 pub mod spread;
 pub mod tail;
 
+pub use code::ErrorCode;
 pub use error::SendError;
 pub use record::Record;

@@ -125,7 +125,7 @@ fn behind_a_refused_batch_the_others_start_over() {
     let [(0, Err(error))] = &rig.done[..] else {
         panic!("{:?}", rig.done)
     };
-    assert!(error.is_definite() && error.code == ErrorCode::BadBatch);
+    assert!(error.is_definite() && error.code == ErrorCode::BadBatch.into());
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn a_batch_that_expires_in_flight_ends_the_epoch() {
     let [(0, Err(error))] = &rig.done[..] else {
         panic!("{:?}", rig.done)
     };
-    assert!(!error.is_definite() && error.code == ErrorCode::DeadlineExceeded);
+    assert!(!error.is_definite() && error.code == ErrorCode::DeadlineExceeded.into());
     rig.submit();
     assert_eq!(rig.take_sent(), [(7, 1, 0)]);
 }

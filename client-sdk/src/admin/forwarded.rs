@@ -3,14 +3,13 @@
 //! The router finds metad's leader. The client repeats a call on another connection if the router
 //! fails or cannot reach metad, and remembers whether an earlier attempt may have taken effect.
 
-use super::{Status, TopicInfo};
 use crate::client::Client;
 use crate::error::Error;
 use crate::query::RETRY_PAUSE;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use seamlog_grpc::AdminMessage;
-use seamlog_wire::admin::{AdminRequest, request};
+use seamlog_grpc::{AdminMessage, StatusResponse as Status};
+use seamlog_wire::admin::{AdminRequest, TopicInfo, request};
 use seamlog_wire::frame::Frame;
 use seamlog_wire::msg::{FromRouter, ToRouter};
 use seamlog_wire::topic::NewTopic;

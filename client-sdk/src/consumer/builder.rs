@@ -9,6 +9,7 @@ use seamlog_wire::txn::Isolation;
 
 /// Where a consumer starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum ReadFrom {
     /// The log start: the oldest record that each range still has.
     #[default]
@@ -108,8 +109,8 @@ impl ConsumerBuilder {
     /// Sets which records of transactions to read. Default: only those of committed ones. The
     /// consumer then waits at an open transaction, and a range ends for it at the
     /// [last stable offset](crate::Offsets::stable).
-    pub fn isolation(mut self, isolation: Isolation) -> Self {
-        self.isolation = isolation;
+    pub fn isolation(mut self, isolation: crate::Isolation) -> Self {
+        self.isolation = isolation.on_wire();
         self
     }
 

@@ -24,6 +24,7 @@ use std::task::{Context, Poll, ready};
 
 /// A whole batch as the log stores it. Its checksum is verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConsumedBatch {
     /// The name of the topic.
     pub topic: Arc<str>,

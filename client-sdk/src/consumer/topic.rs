@@ -223,7 +223,10 @@ impl TopicReader {
                     Err(ConsumeError::Trimmed { range, from, start })
                 }
                 Ok(ReadEvent::Lost { from, next }) => Err(ConsumeError::Lost { range, from, next }),
-                Ok(ReadEvent::NoCopy(error)) => Err(ConsumeError::NoCopy { range, error }),
+                Ok(ReadEvent::NoCopy(error)) => Err(ConsumeError::NoCopy {
+                    range,
+                    error: error.into(),
+                }),
                 Err(failure) => {
                     self.ranges.clear();
                     self.growth = None;
@@ -269,8 +272,14 @@ fn consume_error(topic: String, range: u32, failure: TailFailure) -> ConsumeErro
             (
                 ErrorCode::Unavailable | ErrorCode::DeadlineExceeded | ErrorCode::NoCopy { .. },
                 _,
-            ) => ConsumeError::Unavailable { range, error },
-            _ => ConsumeError::Refused { range, error },
+            ) => ConsumeError::Unavailable {
+                range,
+                error: error.into(),
+            },
+            _ => ConsumeError::Refused {
+                range,
+                error: error.into(),
+            },
         },
     }
 }

@@ -149,7 +149,7 @@ impl Groups {
         if force {
             return Ok(self
                 .client
-                .admin()
+                .operator()
                 .delete_internal_topic(&log.topic)
                 .await?);
         }

@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 /// # Ok(()) });
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Assignment {
     /// False until the member's join is confirmed, and again while it rejoins.
     pub joined: bool,
@@ -51,6 +52,7 @@ pub struct Assignment {
 /// # Ok(()) });
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct OtherRange {
     /// The group's committed offset, if it has one.
     pub committed: Option<Offset>,

@@ -28,7 +28,7 @@ impl Groups {
     /// Kafka clients can give a group a name that no topic may have, and only the group's log holds
     /// such a name. If that log cannot be read, the call logs a warning and leaves the group out.
     pub async fn list(&self) -> Result<Vec<String>, Error> {
-        let topics = self.client.admin().list_topics().await?;
+        let topics = self.client.operator().list_topics().await?;
         let topics = Vec::from_iter(topics.into_iter().map(|topic| topic.name));
         Ok(self.among(topics).await.0)
     }
@@ -129,7 +129,7 @@ impl Groups {
     /// Asks for the id of a range's oldest transaction. Returns `None` without an answer: readers
     /// wait longest while the log of transactions fails, so that must not fail a description.
     async fn blocking_id(&self, topic: &str, range: u32) -> Option<Option<String>> {
-        let transactions = self.client.transactions();
+        let transactions = self.client.operator().transactions();
         let found = timeout(NAME_LIMIT, transactions.blocking(topic, range)).await;
         Some(found.ok()?.ok()?.map(|it| it.id))
     }

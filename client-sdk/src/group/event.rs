@@ -104,16 +104,28 @@ impl fmt::Debug for GroupRecord {
 /// # Ok(()) });
 /// ```
 #[derive(Debug)]
+#[non_exhaustive]
 pub enum GroupEvent {
     /// The range's records follow. After `Revoking`, the range stays after all, with the same
     /// token.
-    Assigned { range: u32, fencing_token: u64 },
+    Assigned {
+        /// The index of the range.
+        range: u32,
+        /// The member's [fencing token](crate::GroupConsumer::fencing_token) for the range.
+        fencing_token: u64,
+    },
     /// The next record of an assigned range.
     Record(GroupRecord),
     /// The range is moving to another member. It waits for its unfinished records, at most for
     /// `release_patience`.
-    Revoking { range: u32 },
+    Revoking {
+        /// The index of the range.
+        range: u32,
+    },
     /// The range has moved, or was reset, and its unfinished records come again. This can happen
     /// without `Revoking`.
-    Revoked { range: u32 },
+    Revoked {
+        /// The index of the range.
+        range: u32,
+    },
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// A member of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct GroupMember {
     /// The member's unique id, as it appears in [`GroupRange::owner`].
     pub id: String,
@@ -31,6 +32,7 @@ pub struct GroupMember {
 /// # Ok(()) });
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct GroupRange {
     /// The index of the range in its topic.
     pub range: u32,
@@ -59,22 +61,29 @@ pub struct GroupRange {
 /// A topic that a group consumes or has consumed. A deleted one stays until the group gets a new
 /// topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct GroupTopic {
+    /// The name of the topic.
     pub topic: String,
+    /// Its ranges, in the order of their indices.
     pub ranges: Vec<GroupRange>,
 }
 
 /// The state of a consumer group. A member that was killed stays listed until another member, or a
 /// reset without force, evicts it. Kafka members are evicted by their router.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct GroupInfo {
+    /// The name of the group.
     pub name: String,
     /// Rises whenever the members change, or a range moves or is reset. With a
     /// `kafka_protocol_type`, it is the generation that Kafka clients see.
     pub generation: u64,
     /// Set if the latest members were Kafka clients: `consumer`, or for example `connect`.
     pub kafka_protocol_type: Option<String>,
+    /// The current members.
     pub members: Vec<GroupMember>,
+    /// The group's progress in each of its topics.
     pub topics: Vec<GroupTopic>,
     /// An open transaction has offsets of the group. A new reader of their ranges waits for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

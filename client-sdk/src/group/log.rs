@@ -38,7 +38,7 @@ pub fn record(record: ConsumedRecord) -> LogRecord {
 /// Asks metad, or else a router, for `topic`, which may not exist. Fails if neither answers.
 pub async fn find(client: &Client, topic: &str) -> Result<Option<FoundTopic>, Error> {
     match query::find_topic(client, topic).await {
-        Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(None),
+        Err(error) if error.code() == Some(crate::ErrorCode::UnknownTopic) => Ok(None),
         found => found.map(Some),
     }
 }
@@ -112,7 +112,7 @@ impl<'c> GroupLog<'c> {
         let log = &topic_of(group);
         let group = group.to_owned();
         let reader = match reader(client, log).await {
-            Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {
+            Err(error) if error.code() == Some(crate::ErrorCode::UnknownTopic) => {
                 return Err(GroupAdminError::Unknown { group });
             }
             opened => opened?,
@@ -173,7 +173,8 @@ impl<'c> GroupLog<'c> {
             },
             Err(ConsumeError::Lost { from, next, .. }) if self.replay.skip(from, next) => Ok(next),
             Err(ConsumeError::NoCopy { error, .. }) => {
-                Err(Error::during(format!("read the log of group {:?}", self.group))(error).into())
+                let (what, source) = (format!("read the log of group {:?}", self.group), error);
+                Err(Error::Request { what, source }.into())
             }
             Err(error) if error.is_passing() => Err(self.error(format!("{error}; try again"))),
             Err(error) => Err(self.error(error)),

@@ -141,7 +141,7 @@ impl MemberLoop {
                 // The machine repeats a lost entry where that matters, or times its commit out.
                 Some(outcome) = self.appends.next() => if let Err(error) = outcome {
                     tracing::warn!(%group, %error, "an append to the group's log failed");
-                    if error.code == ErrorCode::NotAuthorized {
+                    if error.code == crate::ErrorCode::NotAuthorized {
                         self.refused(error.detail.to_string());
                     }
                 },
@@ -236,7 +236,7 @@ impl MemberLoop {
                 }
             }
             ConsumeError::NoCopy {
-                error: WireError { detail, .. },
+                error: crate::RequestError { detail, .. },
                 ..
             } => {
                 self.ownership()
@@ -274,7 +274,7 @@ impl MemberLoop {
         let group = self.settings.group.clone();
         match log::reader(&self.needs.client, &self.needs.log()).await {
             Ok(new) if new.reader.source.found.id == self.shared.log => self.log_reader = new,
-            Err(error) if error.code() != Some(ErrorCode::UnknownTopic) => {
+            Err(error) if error.code() != Some(crate::ErrorCode::UnknownTopic) => {
                 return self.fail_log(&error.to_string());
             }
             _ => return self.fail(GroupError::Deleted { group }),

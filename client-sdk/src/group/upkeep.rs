@@ -3,13 +3,14 @@
 
 use super::log::{self, GroupLog, LOGS_AT_ONCE};
 use crate::query::ATTEMPT_TIMEOUT;
-use crate::{Client, Error, GroupAdminError, Groups, TopicInfo};
+use crate::{Client, Error, GroupAdminError, Groups};
 use futures::future::join_all;
 use seamlog_group::entry::{GroupEntry, Subscription};
 use seamlog_group::log::{as_safe_as, group_of, is_hashed, topic_of};
+use seamlog_sdk_core::ErrorCode;
+use seamlog_wire::TopicId;
 use seamlog_wire::admin::request::{EnsureGroup, ListTopics};
-use seamlog_wire::admin::{GroupNeeds, LogModel};
-use seamlog_wire::{ErrorCode, TopicId};
+use seamlog_wire::admin::{GroupNeeds, LogModel, TopicInfo};
 use std::collections::BTreeSet;
 use tokio::time::timeout;
 
@@ -81,7 +82,7 @@ impl LogNeeds {
             expire_ms: self.expire_ms,
             session_ms: self.session_ms,
         };
-        let admin = self.client.admin();
+        let admin = self.client.operator();
         let what = format!("prepare group {:?}", self.group);
         admin.change(&what, EnsureGroup { needs }).await
     }
@@ -94,7 +95,7 @@ pub fn is_refusal(error: &Error) -> bool {
 
 /// Returns `None` if metad's leader confirms that no topic has this name.
 async fn describe(client: &Client, name: &str) -> Result<Option<TopicInfo>, Error> {
-    match client.admin().describe_heads(name).await {
+    match client.operator().describe_heads(name).await {
         Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(None),
         found => found.map(Some),
     }
@@ -107,7 +108,7 @@ async fn find_deleted(
     known: Vec<(String, TopicId)>,
     deleted: &mut Vec<TopicId>,
 ) -> Result<(), Error> {
-    let listed = client.admin().list_topics().await?;
+    let listed = client.operator().list_topics().await?;
     let live = BTreeSet::from_iter(listed.iter().map(|topic| topic.id));
     for (name, id) in known {
         if live.contains(&id.0) {
@@ -127,7 +128,7 @@ impl Groups {
     pub(crate) async fn raise_logs(&self, topic: &TopicInfo) -> Result<(), Error> {
         let name = &topic.name;
         let what = format!("give more copies to the groups of the altered topic {name:?}");
-        let mut logs = self.client.admin().read(&what, ListTopics).await?;
+        let mut logs = self.client.operator().read(&what, ListTopics).await?;
         logs.retain(|log| {
             as_safe_as(&topic.config, &log.config).applied_to(&log.config) != log.config
         });
@@ -165,7 +166,7 @@ impl Groups {
             let needs = LogNeeds::copies(&self.client, group, &topic.name);
             return needs.ask(false).await;
         }
-        let admin = self.client.admin();
+        let admin = self.client.operator();
         let patch = as_safe_as(&topic.config, &log.config);
         admin.alter_one_topic(what, &log.name, patch).await?;
         Ok(())

@@ -126,8 +126,8 @@ impl ProducerBuilder {
     }
 
     /// Sets the compression of batches. Default: none.
-    pub fn compression(mut self, compression: Compression) -> Self {
-        self.compression = compression;
+    pub fn compression(mut self, compression: crate::Compression) -> Self {
+        self.compression = compression.on_wire();
         self
     }
 

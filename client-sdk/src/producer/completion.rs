@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 
 /// The outcome of a record that was sent with [`send_due`](crate::Producer::send_due).
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Completion {
     /// The caller's id for the record, as passed to `send_due`.
     pub token: u64,
@@ -19,6 +20,7 @@ pub struct Completion {
     pub due: Instant,
     /// When the producer learned the outcome, before it ran any callback of the batch.
     pub done: Instant,
+    /// The position of the record, or why it has none.
     pub result: Result<Ack, SendError>,
 }
 

@@ -2,8 +2,7 @@
 
 use crate::client::Client;
 use parking_lot::Mutex;
-use seamlog_sdk_core::SendError;
-use seamlog_wire::error::ErrorCode;
+use seamlog_sdk_core::{ErrorCode, SendError};
 use std::sync::Arc;
 
 #[derive(Default)]
@@ -16,7 +15,7 @@ impl Diagnosis {
     /// Asks metad in the background about the range with index `range`. The answer replaces
     /// `reason`; a failed query clears it.
     pub fn refresh(&self, client: &Client, topic: &str, range: u32) {
-        let admin = client.admin();
+        let admin = client.operator();
         let topic = topic.to_owned();
         let reason = Arc::clone(&self.reason);
         seamlog_work::spawn(async move {
@@ -52,6 +51,7 @@ impl Diagnosis {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use seamlog_wire::ErrorCode;
 
     #[test]
     fn a_deadline_error_gets_the_reason_or_a_hint() {

@@ -21,6 +21,7 @@ use thiserror::Error;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{failed} record(s) failed, of which {uncertain} may have been written; the last: {last}")]
+#[non_exhaustive]
 pub struct FlushError {
     /// How many records were not acknowledged.
     pub failed: u64,

@@ -41,7 +41,7 @@ use tokio::task::JoinHandle;
 /// Writes records to a topic. Clones are cheap and share the buffer and the streams. The producer
 /// is always idempotent: its own retries never write a record twice.
 ///
-/// Once its topic is deleted, each record fails with [`ErrorCode::TopicDeleted`]. A new topic of
+/// Once its topic is deleted, each record fails with `TopicDeleted`. A new topic of
 /// the same name needs a new producer.
 ///
 /// ```

@@ -10,13 +10,14 @@ use seamlog_wire::txn::{TransactionInfo, TxnAnswer, TxnRequest};
 /// ```
 /// # seamlog::example::run(async |client, topic| {
 /// # let id = topic;
-/// use seamlog::{Record, TransactionInfo, TransactionStatus, Transactions};
+/// use seamlog::unstable::{TransactionInfo, TransactionStatus, Transactions};
+/// use seamlog::Record;
 ///
 /// let mut producer = client.transactional(id).build().await?;
 /// let mut transaction = producer.begin().await?;
 /// transaction.send(topic, Record::new("d")).await?.await?;
 ///
-/// let all: Transactions = client.transactions();
+/// let all: Transactions = client.operator().transactions();
 /// assert!(all.list(false).await?.iter().any(|it| it.id == id));
 /// let open: TransactionInfo = all.describe(id).await?.unwrap();
 /// assert_eq!(open.status, TransactionStatus::Open);

@@ -6,8 +6,8 @@ use crate::error::require_range;
 use crate::{Error, Producer, Record, SendError, SendHandle};
 use futures::TryFutureExt;
 use futures::future::{try_join, try_join_all};
+use seamlog_wire::Offset;
 use seamlog_wire::txn::TxnRequest;
-use seamlog_wire::{Offset, WireError};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A transaction of a [`TransactionalProducer`]. Dropping it aborts it. After a call that has
@@ -146,9 +146,12 @@ impl Drop for Transaction<'_> {
 
 /// The error is definite whatever became of the record, because its transaction cannot commit.
 fn not_written(what: &str, error: &SendError) -> Error {
-    let source = WireError {
+    let source = crate::RequestError {
+        code: error.code,
+        certainty: crate::Certainty::Definite,
         retryable: error.retryable,
-        ..WireError::refused(error.code, &*error.detail)
+        detail: error.detail.to_string(),
     };
-    Error::during(what)(source)
+    let what = what.to_owned();
+    Error::Request { what, source }
 }

@@ -1,12 +1,13 @@
 //! Administration against the metad double.
 
 use crate::double::{Cluster, TOPIC};
-use seamlog::{Anticipation, Error, ErrorCode, Placement, TopicConfig};
+use seamlog::unstable::{Anticipation, Placement, TopicConfig};
+use seamlog::{Error, ErrorCode};
 
 #[tokio::test]
 async fn queries_return_what_metad_answers() {
     let cluster = Cluster::start(2, 1).await;
-    let admin = cluster.client().admin();
+    let admin = cluster.client().operator();
     let topic = admin.describe_topic(TOPIC).await.unwrap();
     assert_eq!((topic.config.ranges, topic.config.replicas), (2, 3));
     assert_eq!(
@@ -26,7 +27,7 @@ async fn queries_return_what_metad_answers() {
 #[tokio::test]
 async fn a_created_topic_keeps_its_settings_and_errors_have_a_code() {
     let cluster = Cluster::start(1, 1).await;
-    let admin = cluster.client().admin();
+    let admin = cluster.client().operator();
     let mut config = TopicConfig {
         ranges: 4,
         anticipation: Anticipation::Off,
@@ -49,7 +50,7 @@ async fn a_call_ends_when_nobody_answers() {
     let cluster = Cluster::start(1, 1).await;
     cluster.kill_metad();
     let client = cluster.client_with_timeout(400);
-    let error = client.admin().status().await.unwrap_err();
+    let error = client.operator().status().await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::DeadlineExceeded), "{error}");
     assert!(error.to_string().contains("metad"), "{error}");
 }

@@ -5,7 +5,8 @@ use crate::double::{Cluster, Failure, FaultPoint, TOPIC};
 use crate::helpers::*;
 use seamlog::Certainty::{Definite, Indeterminate};
 use seamlog::ErrorCode::DeadlineExceeded;
-use seamlog::{Client, ConsumeError, Producer, SendError, TopicConfig};
+use seamlog::unstable::TopicConfig;
+use seamlog::{Client, ConsumeError, Producer, SendError};
 use std::time::{Duration, Instant};
 
 const REQUEST_TIMEOUT_MS: u64 = 700;
@@ -160,7 +161,7 @@ async fn admin_calls_end_in_time_and_a_change_is_indeterminate() {
     for how in FAILURES {
         let cluster = Cluster::start(1, 1).await;
         cluster.inject(&[(FaultPoint::Metad, how)]);
-        let admin = client(&cluster).admin();
+        let admin = client(&cluster).operator();
         let create = admin.create_topic("other", TopicConfig::default());
         let error = in_time(create).await.unwrap_err();
         assert_eq!(error.certainty(), Indeterminate, "{error}");

@@ -1,6 +1,7 @@
 //! Admin calls through a router that follows a script: what the client repeats and reports.
 
-use seamlog::{Client, ClientConfig, Error, Peer, TopicConfig};
+use seamlog::unstable::TopicConfig;
+use seamlog::{Client, ClientConfig, Error, Peer};
 use seamlog_grpc::AdminMessage;
 use seamlog_transport::pki::DevCa;
 use seamlog_transport::quic::{self, Acceptor, Greeter, QuicConfig};
@@ -73,7 +74,7 @@ async fn create(script: Vec<Vec<Reply>>) -> Result<TopicInfo, Error> {
     });
     let paths = ca.issue("client", Role::Client).unwrap();
     let settings = ClientConfig::new(vec![Peer { name, addr }], Vec::new(), paths);
-    let admin = Client::connect(settings).unwrap().admin();
+    let admin = Client::connect(settings).unwrap().operator();
     admin.create_topic("new", config(2)).await
 }
 
@@ -84,7 +85,7 @@ async fn a_creation_whose_answer_was_lost_accepts_only_a_topic_with_its_settings
         let script = |ranges| vec![vec![lost.clone()], vec![exists(), topic(ranges)]];
         assert_eq!(create(script(2)).await.unwrap().config, config(2));
         let error = create(script(3)).await.unwrap_err();
-        assert_eq!(error.code(), Some(ErrorCode::AlreadyExists));
+        assert_eq!(error.code(), Some(seamlog::ErrorCode::AlreadyExists));
     }
 }
 
@@ -94,6 +95,6 @@ async fn a_client_leaves_a_router_that_cannot_reach_metad_and_stays_certain() {
     let error = create(vec![vec![cut_off], vec![exists(), topic(2)]])
         .await
         .unwrap_err();
-    assert_eq!(error.code(), Some(ErrorCode::AlreadyExists));
+    assert_eq!(error.code(), Some(seamlog::ErrorCode::AlreadyExists));
     assert_eq!(error.certainty(), Certainty::Definite);
 }

@@ -241,10 +241,10 @@ async fn reserved_names_and_invalid_group_settings_are_refused() {
     let cluster = Cluster::start(1, 1).await;
     let client = cluster.client();
     let create = client
-        .admin()
-        .create_topic("seam.group.mine", seamlog::TopicConfig::default())
+        .operator()
+        .create_topic("seam.group.mine", seamlog::unstable::TopicConfig::default())
         .await;
-    let delete = client.admin().delete_topic("seam.group.mine").await;
+    let delete = client.operator().delete_topic("seam.group.mine").await;
     let produce = client.producer("seam.group.mine").build().await;
     for error in [
         create.unwrap_err(),

@@ -110,8 +110,8 @@ async fn administration_without_trust_fails_at_once() {
     let refused = "our certificate was refused";
     for (mut config, remedy) in [(distrusting, "check the CA"), (distrusted, refused)] {
         config.request_timeout_ms = 600_000;
-        let admin = Client::connect(config).unwrap().admin();
-        let call = admin.create_topic("new", seamlog::TopicConfig::default());
+        let admin = Client::connect(config).unwrap().operator();
+        let call = admin.create_topic("new", seamlog::unstable::TopicConfig::default());
         let error = in_time(call).await.unwrap_err();
         assert_eq!(error.code(), Some(ErrorCode::NotAuthorized), "{error}");
         assert!(
@@ -137,9 +137,9 @@ async fn an_unreachable_metad_gives_a_definite_error_with_all_addresses() {
     let addrs = listeners.map(|listener| listener.local_addr().unwrap());
     let member = |(id, addr)| peer(&format!("metad-{id}"), addr);
     config.metad = (1..).zip(addrs).map(member).collect();
-    let admin = Client::connect(config).unwrap().admin();
+    let admin = Client::connect(config).unwrap().operator();
     let error = admin
-        .create_topic("new", seamlog::TopicConfig::default())
+        .create_topic("new", seamlog::unstable::TopicConfig::default())
         .await
         .unwrap_err();
     assert_eq!(error.certainty(), seamlog::Certainty::Definite, "{error}");
@@ -165,7 +165,7 @@ async fn settings_that_cannot_work_are_refused_at_once() {
     let mut no_router = good;
     no_router.routers.clear();
     let client = Client::connect(no_router).unwrap();
-    client.admin().status().await.unwrap();
+    client.operator().status().await.unwrap();
     let error = client.producer(TOPIC).build().await.unwrap_err();
     assert!(error.to_string().contains("router"), "{error}");
 }

@@ -8,7 +8,8 @@ use crate::report::bench::{Marks, NodeMark, RollMark};
 use crate::{cluster::CALLS_MAX, progress, report::text::duration};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
-use seamlog::{Admin, ErrorCode, RollRecord};
+use seamlog::ErrorCode;
+use seamlog::unstable::{Operator, RollRecord};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -23,7 +24,7 @@ const PAUSE_DELAY: Duration = Duration::from_millis(1_500);
 const NOTES_MAX: usize = 5;
 
 pub struct Watcher<'a> {
-    admin: Admin,
+    admin: Operator,
     shared: &'a Shared,
     topics: &'a [Topic],
     /// The start of the timeline on the run's clock.
@@ -43,7 +44,7 @@ struct State {
 }
 
 impl<'a> Watcher<'a> {
-    pub fn new(admin: Admin, shared: &'a Shared, topics: &'a [Topic], origin_us: u64) -> Self {
+    pub fn new(admin: Operator, shared: &'a Shared, topics: &'a [Topic], origin_us: u64) -> Self {
         let mut state = State::default();
         for topic in topics {
             let ranges = topic.info.ranges.iter().zip(&topic.starts);

@@ -31,7 +31,8 @@ use ledger::Ledger;
 use meter::{Meter, TopicMeter};
 use parking_lot::Mutex;
 use seam_ops::activity;
-use seamlog::{Compression, TopicConfig};
+use seamlog::Compression;
+use seamlog::unstable::TopicConfig;
 use shared::Shared;
 use std::{ops::Range, sync::Arc, time::Duration};
 use topics::Topic;
@@ -103,7 +104,7 @@ pub async fn run(
 
     let origin_us = shared.clock.now_us();
     shared.meter.lock().start_timeline(origin_us);
-    let watcher = marks::Watcher::new(target.client.admin(), &shared, &topics, origin_us);
+    let watcher = marks::Watcher::new(target.client.operator(), &shared, &topics, origin_us);
     let loops = loops::Loops {
         shared: Arc::clone(&shared),
         sender: Arc::new(Mutex::new(sender)),

@@ -6,7 +6,7 @@ use super::topics;
 use crate::commands::CommandError;
 use crate::{cluster::ClusterTarget, target::Target, workload::share::Share};
 use seam_ops::activity;
-use seamlog::TopicConfig;
+use seamlog::unstable::TopicConfig;
 use std::time::{Duration, Instant};
 
 /// A pod may first have to pull its image, and then to create thousands of topics.

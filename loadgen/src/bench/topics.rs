@@ -4,7 +4,7 @@ use crate::cluster::{CALLS_MAX, ClusterTarget, failed};
 use crate::commands::CommandError;
 use crate::target::{Target, TargetError};
 use futures::{StreamExt, TryStreamExt, stream};
-use seamlog::{Cleanup, TopicConfig, TopicInfo};
+use seamlog::unstable::{Cleanup, TopicConfig, TopicInfo};
 
 /// A topic that a run loads.
 pub struct Topic {
@@ -75,7 +75,7 @@ async fn open(
     if !existed {
         target.create_topic(name, config).await?;
     }
-    let info = target.client.admin().describe_topic(name).await;
+    let info = target.client.operator().describe_topic(name).await;
     let info = info.map_err(failed("describing", name))?;
     // A range answers only when it is open, so the load does not meet one that still opens.
     let ends = info.ranges.iter();

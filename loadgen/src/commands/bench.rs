@@ -9,7 +9,8 @@ use crate::workload::{FIRST_SEARCH_RATE, KeyOrder, Pace, Workload, WorkloadError
 use crate::workload::{file, payload::Payload, share::Share};
 use crate::{bare, clock::RunClock, clock::micros, cluster::ClusterTarget, progress};
 use clap::value_parser;
-use seamlog::{Compression, TopicConfig};
+use seamlog::unstable::TopicConfig;
+use seamlog_wire::batch::Compression;
 use seamlog_wire::units::{parse_bytes, parse_duration};
 use std::{path::PathBuf, time::Duration};
 
@@ -234,7 +235,7 @@ impl BenchArgs {
             payloads: own.payload.load()?,
             config,
             write_to_existing: self.write_to_existing,
-            compression: self.compression,
+            compression: self.compression.into(),
             clients: self.clients.into(),
             poisson: self.poisson,
             seed: self.seed.wrapping_add(index.into()),

@@ -6,7 +6,7 @@ use super::replay::{self, ReplayArgs};
 use super::roll::{self, RollArgs};
 use crate::report::contract::{Environment, ReplayFigures, RunReport};
 use crate::{cli::ClusterArgs, progress, report::demo_verdict, target::Target};
-use seamlog::Anticipation;
+use seamlog::unstable::Anticipation;
 use std::path::{Path, PathBuf};
 
 const ROLL_FLAGS: &str = "--rtt 60ms --rolls 20 --reactive-rolls 8 --no-rolls-time 1s --block 20s";

@@ -14,7 +14,7 @@ use crate::report::repair::{RepairFigures, RepairPair, TimedRepair};
 use crate::{archive::Archive, clock::RunClock, cluster::ClusterTarget, progress, target::Target};
 use anyhow::{Context, Result, ensure};
 use seam_lab::Lab;
-use seamlog::{Admin, CheckAnswer, CheckFor, HealthState, NodeInfo};
+use seamlog::unstable::{CheckAnswer, CheckFor, HealthState, NodeInfo, Operator};
 use seamlog_wire::units::{bytes_rough, parse_bytes};
 use std::cell::Cell;
 use std::fs::{self, File};
@@ -72,7 +72,7 @@ pub async fn run(
     machine: Environment,
 ) -> Result<RunReport> {
     let clock = RunClock::start();
-    let admin = target.client.admin();
+    let admin = target.client.operator();
     let config = args.topic.config(args.segment_bytes);
     let mut archive = Archive::create(target, topic_prefix() + "-archive", &config).await?;
     let node = loop {
@@ -144,7 +144,7 @@ pub async fn run(
 
 /// The node that loses its disk.
 struct Victim {
-    admin: Admin,
+    admin: Operator,
     lab: Lab,
     /// The node's name.
     node: String,

@@ -130,7 +130,9 @@ pub async fn run(
             .verify
             .run(target, &settings, Some(cluster), cold, machine);
         let mut report = work.await?;
-        let audit = lab.audit(&target.client.admin(), template.patience).await;
+        let audit = lab
+            .audit(&target.client.operator(), template.patience)
+            .await;
         report
             .claims
             .extend([JudgedClaim::fully_replicated(audit), archive.verify().await]);

@@ -11,7 +11,7 @@ use crate::report::ratio::{Bound, PairedRatio};
 use crate::{clock::RunClock, cluster::ClusterTarget, old_readers::MIB, progress, target::Target};
 use anyhow::Result;
 use seam_lab::{Lab, LabRole};
-use seamlog::{Admin, TopicConfig};
+use seamlog::unstable::{Operator, TopicConfig};
 use seamlog_transport::{Role, pki::DevCa};
 use seamlog_wire::policy::{
     Acl, AclFilter, MAX_ACLS, MAX_CHANGES, Operation, PolicyChange, Quota, ResourceType,
@@ -67,7 +67,7 @@ pub async fn run(
 ) -> Result<RunReport> {
     seamlog_service::descriptors::raise_limit();
     let clock = RunClock::start();
-    let admin = target.client.admin();
+    let admin = target.client.operator();
     let config = TopicConfig {
         retention_bytes: 4 * SEGMENT_BYTES,
         ..args.topic.config(SEGMENT_BYTES)
@@ -90,7 +90,7 @@ pub async fn run(
 }
 
 /// Removes the ACLs and the quota of this run, or of one that was killed.
-pub async fn clean_up(admin: &Admin) -> Result<()> {
+pub async fn clean_up(admin: &Operator) -> Result<()> {
     let mut acls = admin.list_acls(AclFilter::default()).await?;
     acls.retain(|acl| acl.name.starts_with(PREFIX));
     change_acls(admin, &acls, PolicyChange::RemoveAcl).await?;
@@ -98,7 +98,11 @@ pub async fn clean_up(admin: &Admin) -> Result<()> {
     Ok(())
 }
 
-async fn change_acls(admin: &Admin, acls: &[Acl], change: fn(Acl) -> PolicyChange) -> Result<()> {
+async fn change_acls(
+    admin: &Operator,
+    acls: &[Acl],
+    change: fn(Acl) -> PolicyChange,
+) -> Result<()> {
     for some in acls.chunks(MAX_CHANGES) {
         admin
             .change_policy(some.iter().cloned().map(change).collect())
@@ -116,7 +120,7 @@ async fn add_neighbour(
     let topic = format!("{PREFIX}{:08x}", rand::random::<u32>());
     target.create_topic(&topic, settings).await?;
     let acl = Acl::allow(NEIGHBOUR, Operation::Write, ResourceType::Topic, &topic);
-    change_acls(&target.client.admin(), &[acl], PolicyChange::AddAcl).await?;
+    change_acls(&target.client.operator(), &[acl], PolicyChange::AddAcl).await?;
     let mut config = lab.client_config()?;
     let name = NEIGHBOUR.trim_start_matches("User:CN=");
     config.tls = DevCa::load(lab.pki_dir())?.issue(name, Role::Client)?;
@@ -139,7 +143,7 @@ async fn p99_ms(topic: &mut Topic, turn: OpenLoop) -> f64 {
 /// Returns what each noise costs the gentle writer, and how closely the neighbour meets its quota.
 async fn beside_noise(
     args: &TenantsArgs,
-    admin: &Admin,
+    admin: &Operator,
     neighbour: &Neighbour,
     topic: &mut Topic,
 ) -> Result<Vec<PairedRatio>> {
@@ -185,7 +189,7 @@ async fn beside_noise(
     Ok(ratios)
 }
 
-async fn with_acls(args: &TenantsArgs, admin: &Admin, topic: &mut Topic) -> Result<PairedRatio> {
+async fn with_acls(args: &TenantsArgs, admin: &Operator, topic: &mut Topic) -> Result<PairedRatio> {
     let present = admin.list_acls(AclFilter::default()).await?.len() as u64;
     let acls = Vec::from_iter((present..args.acls).map(|number| {
         // Half of the ACLs concern the writer, and a third are prefixes.

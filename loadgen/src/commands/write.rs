@@ -66,7 +66,7 @@ pub async fn run(args: &WriteArgs) -> Result<()> {
     let mut turns = clients.iter().cycle();
     let mut ranges = Vec::new();
     for topic in &args.topics {
-        let described = clients[0].admin().describe_topic(topic).await?;
+        let described = clients[0].operator().describe_topic(topic).await?;
         for (range, client) in (0..described.ranges.len() as u32).zip(&mut turns) {
             let producer = client.producer(topic).range(range).build().await?;
             ranges.push((format!("{topic} {range}"), producer));

@@ -6,7 +6,7 @@ use crate::drive::priority::Priority;
 use crate::measure::lateness::Lateness;
 use crate::report::bench::Bench;
 use crate::report::{claim::JudgedClaim, repair::RepairFigures, roll::Run, verify::Verify};
-use seamlog::{AckMode, TopicConfig};
+use seamlog::unstable::{AckMode, TopicConfig};
 use serde::{Deserialize, Serialize};
 
 /// The result of one command. Of the optional parts, only the command's own is set.

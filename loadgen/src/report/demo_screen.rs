@@ -6,7 +6,7 @@ use crate::report::contract::RunReport;
 use crate::report::demo_verdict::{DemoVerdict, file_identical, totals};
 use crate::report::roll::{Mode, Run};
 use crate::report::text::{difference, duration};
-use seamlog::Anticipation;
+use seamlog::unstable::Anticipation;
 use std::path::Path;
 
 /// Returns the table, what was verified, and the verdict. `input` is the file that was sent.

@@ -83,7 +83,7 @@ pub async fn beside(
 async fn all_uploaded(target: &ClusterTarget, settings: &VerifySettings) -> JudgedClaim {
     let give_up = Instant::now() + settings.patience;
     loop {
-        let health = target.client.admin().health().await.ok();
+        let health = target.client.operator().health().await.ok();
         let total = health.and_then(|it| it.bucket).map(|it| it.total);
         let holds = total.is_some_and(|it| it.pending.segments + it.bad.segments == 0);
         if holds || Instant::now() >= give_up {
@@ -99,7 +99,7 @@ async fn all_uploaded(target: &ClusterTarget, settings: &VerifySettings) -> Judg
 
 /// Returns the offsets of the segments of which no node has a file, not even a spare.
 async fn cold_segments(target: &ClusterTarget, lab: &Lab, topic: &str) -> Result<Vec<Range<u64>>> {
-    let described = target.client.admin().describe_topic(topic).await?;
+    let described = target.client.operator().describe_topic(topic).await?;
     let mut on_disks = BTreeSet::new();
     for node in lab.topology()?.of(LabRole::Segd) {
         on_disks.extend(lab.segment_files(&node.name())?.iter().map(|it| it.segment));
@@ -130,7 +130,7 @@ pub struct BucketSizes {
 
 impl BucketSizes {
     pub async fn sample(&mut self, target: &ClusterTarget, lab: &Lab) -> Result<()> {
-        let topics = target.client.admin().list_topics().await?;
+        let topics = target.client.operator().list_topics().await?;
         let segments = topics.iter().flat_map(|topic| topic.segments());
         let named = segments.filter_map(|it| Some(it.object?.bytes)).sum();
         self.add(named, size_of_folder(&folder(lab)?)?);

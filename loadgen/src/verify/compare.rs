@@ -2,7 +2,8 @@
 //! segments and the offsets of consumer groups must be unchanged. The history checks the records.
 
 use anyhow::Context;
-use seamlog::{Client, RangeInfo, SegmentStatus, TopicInfo};
+use seamlog::Client;
+use seamlog::unstable::{RangeInfo, SegmentStatus, TopicInfo};
 use std::{collections::BTreeMap, time::Duration};
 
 /// How long a group's consumer waits for a record of a topic under load.
@@ -92,7 +93,8 @@ fn changed_segments(before: &RangeInfo, after: &TopicInfo) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seamlog::{Offset, SegmentInfo};
+    use seamlog::Offset;
+    use seamlog::unstable::SegmentInfo;
 
     /// Returns one topic whose segments start at the given offsets. The last segment is open.
     fn topics(starts: &[u64]) -> [TopicInfo; 1] {

@@ -39,7 +39,7 @@ const BEFORE_FAULT_MS: u64 = 700;
 pub struct VerifySettings {
     /// The name of the topic to create.
     pub topic: String,
-    pub topic_config: seamlog::TopicConfig,
+    pub topic_config: seamlog::unstable::TopicConfig,
     pub record_bytes: u64,
     /// Records a second, over all producers.
     pub rate_per_s: u64,

@@ -45,7 +45,7 @@ pub async fn beside(
         pause: Duration::from_millis(20),
         patience: settings.patience,
     };
-    let mut config = seamlog::TopicConfig {
+    let mut config = seamlog::unstable::TopicConfig {
         ranges: RANGES,
         segment_bytes: 64 << 10,
         ..settings.topic_config.clone()
@@ -74,7 +74,7 @@ pub async fn beside(
 
 /// Claims that compactions have rewritten each range of `topic`.
 async fn compaction_claim(target: &ClusterTarget, topic: &str) -> Result<JudgedClaim, TargetError> {
-    let described = target.client.admin().describe_topic(topic).await;
+    let described = target.client.operator().describe_topic(topic).await;
     let described = described.map_err(|error| TargetError(error.to_string()))?;
     let ranges = described.ranges.iter();
     let clean = Vec::from_iter(ranges.map(|it| it.compaction.as_ref().map_or(0, |it| it.clean.0)));

@@ -9,7 +9,8 @@ use loadgen::target::{
 };
 use loadgen_history::ChainSegment;
 use parking_lot::Mutex;
-use seamlog::{Anticipation, Certainty, TopicConfig};
+use seamlog::Certainty;
+use seamlog::unstable::{Anticipation, TopicConfig};
 use std::{collections::BTreeMap, ops::Range, path::PathBuf, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
 

@@ -98,11 +98,9 @@ impl KafkaConfig {
     /// Returns the files of `[kafka.tls]`, if it is set. `router` is the section `[tls]`.
     pub(super) fn own_files(&self, router: &TlsPaths) -> Option<TlsPaths> {
         let KafkaTls { cert, key } = self.tls.clone()?;
-        Some(TlsPaths {
-            cert,
-            key,
-            ..router.clone()
-        })
+        let mut paths = router.clone();
+        (paths.cert, paths.key) = (cert, key);
+        Some(paths)
     }
 
     /// Adds all that is wrong with this section. `router` is the section `[tls]`.

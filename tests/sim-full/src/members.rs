@@ -4,7 +4,8 @@
 use crate::plan::MemberChange;
 use crate::process::{ADDED, Process};
 use anyhow::{Result, ensure};
-use seamlog::{Admin, Client, ClientConfig, TopicConfig, TopicInfo};
+use seamlog::unstable::{Operator, TopicConfig, TopicInfo};
+use seamlog::{Client, ClientConfig};
 use std::cell::RefCell;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -55,7 +56,7 @@ async fn order(member: u8, order: HostOrder) {
 /// Carries out `changes` in order. Fails if one of them does not end with all members voting, if a
 /// step outlasts `PATIENCE`, or if a committed topic is gone.
 pub async fn operate(config: ClientConfig, changes: Vec<MemberChange>) -> Result<()> {
-    let admin = Client::connect(config)?.admin();
+    let admin = Client::connect(config)?.operator();
     let all_vote = async || {
         let members = admin.list_members().await?;
         ensure!(
@@ -85,7 +86,7 @@ pub async fn operate(config: ClientConfig, changes: Vec<MemberChange>) -> Result
             }
             MemberChange::RollBackFollower => {
                 let first = admin.list_members().await?.remove(0);
-                let member = 1 + u8::from(first.state == seamlog::MemberState::Leader);
+                let member = 1 + u8::from(first.state == seamlog::unstable::MemberState::Leader);
                 order(member, HostOrder::TakeImage).await;
                 order(member, HostOrder::Start).await;
                 admin.create_topic(TOPIC, TopicConfig::default()).await?;
@@ -117,7 +118,7 @@ pub async fn start_again(member: u8) {
     std::future::pending().await
 }
 
-async fn harm_beside_stale(admin: &Admin, victim: u8, harm: HostOrder, stale: u8) -> Result<()> {
+async fn harm_beside_stale(admin: &Operator, victim: u8, harm: HostOrder, stale: u8) -> Result<()> {
     let third = 1 + 2 + 3 - victim - stale;
     let check = |topics: Vec<TopicInfo>| {
         ensure!(

@@ -246,7 +246,7 @@ fn seed_network_and_disks(plan: &Plan) {
 fn settings(plan: &Plan) -> VerifySettings {
     VerifySettings {
         topic: "seeds".to_owned(),
-        topic_config: seamlog::TopicConfig {
+        topic_config: seamlog::unstable::TopicConfig {
             anticipation: plan.anticipation.parse().expect("a known mode"),
             segment_bytes: 64 << 10,
             ..Default::default()

@@ -115,9 +115,10 @@ fn aimed(command: &str, typed: &ArgMatches) -> Option<String> {
 
 #[test]
 fn an_error_names_a_command_for_the_same_cluster() {
+    use seamlog_wire::{ErrorCode, WireError};
     let failed = |code| seamlog::Error::Request {
         what: "ask".into(),
-        source: seamlog::WireError::refused(code, "no"),
+        source: WireError::refused(code, "no").into(),
     };
     for (line, error, ending) in [
         (

@@ -4,7 +4,8 @@ use crate::dev;
 use crate::global::{DEFAULT_CONFIG, Global};
 use anyhow::{Result, bail};
 use seam_ops::{activity, reach::Tier};
-use seamlog::{Admin, Client, ClientConfig};
+use seamlog::unstable::Operator;
+use seamlog::{Client, ClientConfig};
 use std::path::Path;
 use std::time::Duration;
 
@@ -52,6 +53,6 @@ pub async fn open_metad(global: &Global) -> Result<Client> {
 }
 
 /// Like [`open_metad`], for a command that needs no router.
-pub async fn admin(global: &Global) -> Result<Admin> {
-    Ok(open_metad(global).await?.admin())
+pub async fn admin(global: &Global) -> Result<Operator> {
+    Ok(open_metad(global).await?.operator())
 }

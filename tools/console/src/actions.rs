@@ -6,7 +6,8 @@ use crate::records::Position;
 use axum::Json;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
-use seamlog::{Client, Record, ResetTo, TopicConfig, TopicOptions};
+use seamlog::unstable::{TopicConfig, TopicOptions};
+use seamlog::{Client, Record, ResetTo};
 use seamlog_wire::batch::MAX_BATCH_BYTES;
 use seamlog_wire::topic::SettingUnit;
 use seamlog_wire::units;
@@ -76,7 +77,7 @@ pub async fn take(
 }
 
 async fn carry_out(client: &Client, action: Action) -> Result<String, Failure> {
-    let admin = client.admin();
+    let admin = client.operator();
     let groups = client.groups();
     Ok(match action {
         Action::CreateTopic { topic, settings } => {

@@ -60,7 +60,7 @@ impl From<GroupAdminError> for Failure {
             GroupAdminError::Unknown { .. } => Failure::new(StatusCode::NOT_FOUND, error),
             GroupAdminError::InUse { .. } => Failure::new(StatusCode::CONFLICT, error),
             GroupAdminError::OutOfRange { .. } => Failure::invalid(error),
-            GroupAdminError::Log { .. } => Failure::unavailable(error),
+            _ => Failure::unavailable(error),
         }
     }
 }

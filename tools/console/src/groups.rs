@@ -35,7 +35,7 @@ pub async fn list(console: Shared, Query(selection): Query<Selection>) -> Json<S
 }
 
 async fn find_groups(client: Client, selection: Selection) -> Result<Found, Failure> {
-    let admin = client.admin();
+    let admin = client.operator();
     let groups = client.groups();
     let topics = admin.summarize_topics().await?;
     let mut rest_ms = 2_000 + topics.len() as u64;

@@ -9,7 +9,8 @@ use axum::extract::Query;
 use futures::future::join_all;
 use seam_ops::roll::timeline::{Timeline, primary, range_index};
 use seam_ops::roll::why;
-use seamlog::{Admin, Client, RollRecord, TopicConfig, TopicInfo};
+use seamlog::Client;
+use seamlog::unstable::{Operator, RollRecord, TopicConfig, TopicInfo};
 use seamlog_wire::admin::{RecentSegments, TracedRoll};
 use seamlog_wire::gauges::{RangeSpan, sum_by_second};
 use seamlog_wire::topic::kafka::remark;
@@ -17,14 +18,14 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 
 pub async fn list(console: Shared) -> Json<Shown> {
-    let query = Box::pin(find_topics(console.queries.admin()));
+    let query = Box::pin(find_topics(console.queries.operator()));
     console.readings.get("topics".to_owned(), query).await
 }
 
-async fn find_topics(admin: Admin) -> Result<Found, Failure> {
+async fn find_topics(admin: Operator) -> Result<Found, Failure> {
     let mut topics = admin.summarize_topics().await?;
     let rest_ms = 1_500 + topics.len() as u64;
-    topics.retain(|topic| !seamlog::is_internal(&topic.name));
+    topics.retain(|topic| !seamlog::unstable::is_internal(&topic.name));
     Ok(Found {
         value: json!(topics),
         rest_ms,
@@ -33,7 +34,7 @@ async fn find_topics(admin: Admin) -> Result<Found, Failure> {
 
 /// Returns the cluster's defaults for new topics, by flag.
 pub async fn defaults(console: Shared) -> Json<Shown> {
-    let admin = console.queries.admin();
+    let admin = console.queries.operator();
     let query = Box::pin(async move {
         let defaults = admin.topic_defaults().await?;
         let config = defaults.applied_to(&TopicConfig::default());
@@ -51,11 +52,11 @@ pub async fn defaults(console: Shared) -> Json<Shown> {
 /// Returns the newest segments of some ranges, and when these ranges have rolled.
 pub async fn chains(console: Shared, Query(span): Query<RangeSpan>) -> Json<Shown> {
     let key = format!("chains {span:?}");
-    let query = Box::pin(find_chains(console.queries.admin(), span));
+    let query = Box::pin(find_chains(console.queries.operator(), span));
     console.readings.get(key, query).await
 }
 
-async fn find_chains(admin: Admin, span: RangeSpan) -> Result<Found, Failure> {
+async fn find_chains(admin: Operator, span: RangeSpan) -> Result<Found, Failure> {
     let RecentSegments { topic, rolls } = admin.recent_segments(span).await?;
     let rolls = Vec::from_iter(rolls.iter().map(|(roll, _)| outline(roll, &topic)));
     let stored = topic.config.kafka.iter();
@@ -73,7 +74,7 @@ pub async fn heads(console: Shared, Query(span): Query<RangeSpan>) -> Json<Shown
 }
 
 async fn find_heads(client: Client, span: RangeSpan) -> Result<Found, Failure> {
-    let heads = client.head_gauges(span).await?;
+    let heads = client.operator().head_gauges(span).await?;
     Ok(Found {
         value: json!(heads),
         rest_ms: 200 + 50 * heads.len() as u64,
@@ -90,7 +91,7 @@ pub async fn acks(console: Shared, Query(span): Query<RangeSpan>) -> Json<Shown>
 async fn find_acks(console: Arc<Console>, span: RangeSpan) -> Result<Found, Failure> {
     let mut queries = Vec::new();
     for (_, client) in &console.routers {
-        queries.push(client.ack_latency(span.clone()));
+        queries.push(async { client.operator().ack_latency(span.clone()).await });
     }
     let answers = join_all(queries).await;
     let mut seconds = Vec::new();
@@ -120,11 +121,11 @@ async fn find_acks(console: Arc<Console>, span: RangeSpan) -> Result<Found, Fail
 /// Returns the recent rolls of some ranges, as `seam roll explain` tells them.
 pub async fn rolls(console: Shared, Query(span): Query<RangeSpan>) -> Json<Shown> {
     let key = format!("rolls {span:?}");
-    let query = Box::pin(find_rolls(console.queries.admin(), span));
+    let query = Box::pin(find_rolls(console.queries.operator(), span));
     console.readings.get(key, query).await
 }
 
-async fn find_rolls(admin: Admin, span: RangeSpan) -> Result<Found, Failure> {
+async fn find_rolls(admin: Operator, span: RangeSpan) -> Result<Found, Failure> {
     let RecentSegments { topic, rolls } = admin.recent_segments(span).await?;
     let rolls = Vec::from_iter(rolls.iter().map(|roll| explain(roll, &topic)));
     Ok(Found {

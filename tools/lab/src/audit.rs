@@ -4,8 +4,8 @@
 use crate::files::cannot;
 use crate::{Lab, LabRole};
 use anyhow::{Context, Result, ensure};
-use seamlog::{
-    Admin, BucketHealth, ClusterHealth, HealthState, SegmentInfo, SegmentStatus, TopicInfo,
+use seamlog::unstable::{
+    BucketHealth, ClusterHealth, HealthState, Operator, SegmentInfo, SegmentStatus, TopicInfo,
 };
 use seamlog_wire::batch::BatchHeader;
 use seamlog_wire::bucket::ObjectName;
@@ -41,7 +41,7 @@ impl Lab {
     ///
     /// A segment that only the bucket has needs no files. If the bucket is a folder, each good
     /// object is checked like a copy.
-    pub async fn audit(&self, admin: &Admin, timeout: Duration) -> Result<CopyAudit> {
+    pub async fn audit(&self, admin: &Operator, timeout: Duration) -> Result<CopyAudit> {
         let began = Instant::now();
         let attempt = async || {
             let ClusterHealth { copies, bucket, .. } = admin.health().await?;

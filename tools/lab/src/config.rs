@@ -6,7 +6,8 @@ use crate::files::{cannot, read_toml, write_toml};
 use crate::relay::{LinkConfig, RelayConfig};
 use crate::{Lab, LabRole, Service, Topology, access, netns, topology::EtcdTable};
 use anyhow::{Context, Result};
-use seamlog::{ClientConfig, DevConfig, Peer, QuicConfig, TlsPaths, TopicConfig};
+use seamlog::unstable::{DevConfig, QuicConfig, TopicConfig};
+use seamlog::{ClientConfig, Peer, TlsPaths};
 use seamlog_transport::pki::DevCa;
 use serde::Serialize;
 use std::{net::SocketAddr, path::PathBuf};
@@ -149,15 +150,14 @@ impl Lab {
         let topology = self.topology()?;
         let tls = DevCa::load(self.pki_dir())?.paths(access::CLIENT);
         let routers = peers(&topology, LabRole::Router);
-        Ok(ClientConfig {
-            quic: quic(),
-            dev: Some(DevConfig {
-                dir: Some(self.root.clone()),
-                metad_rtt_file: topology.has_relay().then(|| self.rtt_file()),
-                netns: topology.netns.as_deref().map(netns::hub_path),
-            }),
-            ..ClientConfig::new(routers, peers(&topology, LabRole::Metad), tls)
-        })
+        let mut config = ClientConfig::new(routers, peers(&topology, LabRole::Metad), tls);
+        config.quic = quic();
+        config.dev = Some(DevConfig {
+            dir: Some(self.root.clone()),
+            metad_rtt_file: topology.has_relay().then(|| self.rtt_file()),
+            netns: topology.netns.as_deref().map(netns::hub_path),
+        });
+        Ok(config)
     }
 
     /// Writes `client.toml`. Call it only when the services are ready for clients.

@@ -49,7 +49,7 @@ impl Lab {
         let name = added[0].name();
         let addr = added[0].dial_addr().to_string();
         if topology.etcd.is_none() {
-            self.admin()?.add_member(&name, &addr).await?;
+            self.operator()?.add_member(&name, &addr).await?;
         }
         write_toml(&self.topology_file(), &topology)?;
         self.write_service_files(&topology)?;
@@ -76,7 +76,7 @@ impl Lab {
         );
         progress.show(&format!("removing {name}"));
         if topology.etcd.is_none() {
-            self.admin()?.remove_member(name).await?;
+            self.operator()?.remove_member(name).await?;
         }
         progress.clear();
         self.delete_services(&[member])?;

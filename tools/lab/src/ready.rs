@@ -4,10 +4,12 @@
 
 use crate::{Lab, LabRole, Process, ProcessState, Progress, Service};
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use seamlog::{Client, ErrorCode, NodeStatus, QuicConfig};
+use seamlog::Client;
+use seamlog::unstable::{NodeStatus, QuicConfig};
 use seamlog_grpc::{StatusRequest, StatusResponse, admin_client::AdminClient};
 use seamlog_transport::stream::{FrameReader, FrameWriter, open_bi};
 use seamlog_transport::{TlsMaterial, grpc, quic};
+use seamlog_wire::ErrorCode;
 use seamlog_wire::frame::Frame;
 use seamlog_wire::msg::{FromRouter, ToRouter};
 use std::pin::Pin;
@@ -36,8 +38,8 @@ pub struct Probe {
 
 impl Lab {
     /// Returns a client for changes to the cluster. Unlike a probe, it waits out a slow election.
-    pub(crate) fn admin(&self) -> Result<seamlog::Admin> {
-        Ok(Client::connect(self.client_config()?)?.admin())
+    pub(crate) fn operator(&self) -> Result<seamlog::unstable::Operator> {
+        Ok(Client::connect(self.client_config()?)?.operator())
     }
 
     /// Returns a probe that has not connected yet.
@@ -60,7 +62,12 @@ impl Probe {
     /// nothing for other roles.
     pub async fn expect_restart(&mut self, process: &Process) {
         if process.role == LabRole::Segd {
-            let nodes = self.client.admin().list_nodes().await.unwrap_or_default();
+            let nodes = self
+                .client
+                .operator()
+                .list_nodes()
+                .await
+                .unwrap_or_default();
             let node = nodes.iter().find(|node| node.name == process.name);
             self.old_incarnation = node.map_or(0, |node| node.incarnation);
         }
@@ -78,7 +85,7 @@ impl Probe {
             return Ok(());
         }
         // Somebody may have started members by hand.
-        let answer = self.client.admin().list_nodes().await;
+        let answer = self.client.operator().list_nodes().await;
         ensure!(
             answer.is_ok(),
             "{} was started, and waits for metad: run `seam dev restart metad`",
@@ -168,7 +175,7 @@ impl Probe {
     }
 
     async fn check_segd(&self, service: &Service) -> Result<()> {
-        let nodes = self.client.admin().list_nodes().await?;
+        let nodes = self.client.operator().list_nodes().await?;
         let node = nodes.iter().find(|node| node.id == service.id);
         let node = node.filter(|node| node.incarnation > self.old_incarnation);
         let node = node.context("the node has not registered")?;

@@ -76,7 +76,7 @@ impl Lab {
                 }
                 self.delete_services(&surplus)?;
                 for router in surplus.iter().filter(|one| one.kafka.is_some()) {
-                    self.admin()?.remove_router(&router.name()).await?;
+                    self.operator()?.remove_router(&router.name()).await?;
                 }
                 let names = surplus.iter().rev().map(Service::name);
                 report.removed.extend(names);
@@ -113,7 +113,7 @@ impl Lab {
     /// Waits until metad has removed `nodes`. Fails at once if too few others would stay.
     async fn move_copies_off(&self, nodes: &[Service], progress: &Progress) -> Result<()> {
         let ids: Vec<_> = nodes.iter().map(|node| node.id).collect();
-        let admin = self.admin()?;
+        let admin = self.operator()?;
         let mut staying = admin.list_nodes().await?;
         staying.retain(|node| !node.leaving && !ids.contains(&node.id));
         drain::ensure_enough_nodes(&admin.list_topics().await?, staying.len())?;

@@ -3,7 +3,7 @@
 //! *disputed* if they differ, and metad cannot tell which is right.
 
 use crate::health::{Finding, FindingCode};
-use seamlog::{CopyCondition, CopyHealth, HealthState, HolderInfo, NodeInfo, NodeStatus};
+use seamlog::unstable::{CopyCondition, CopyHealth, HealthState, HolderInfo, NodeInfo, NodeStatus};
 use seamlog_wire::NodeId;
 use seamlog_wire::units::{bytes_rough, count, span};
 use std::time::Duration;

@@ -5,7 +5,7 @@ use crate::copies_view::abridged;
 use crate::error::{OpsError, Result};
 use crate::health::obstacle;
 use crate::progress::Progress;
-use seamlog::{Admin, NodeInfo, NodeStatus, SegmentInfo, SegmentStatus, TopicInfo};
+use seamlog::unstable::{NodeInfo, NodeStatus, Operator, SegmentInfo, SegmentStatus, TopicInfo};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -49,7 +49,7 @@ fn ensure_heads_can_move(topics: &[TopicInfo], mut others: Vec<NodeInfo>) -> Res
 /// Marks the nodes as draining and rolls ranges until no unsealed segment is on the nodes. If that
 /// fails or times out, the nodes are put back into service. Changes nothing if too few working
 /// nodes would stay.
-pub async fn run(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
+pub async fn run(admin: &Operator, node_ids: &[u32], progress: &Progress) -> Result<()> {
     let mut others = admin.list_nodes().await?;
     others.retain(|other| !node_ids.contains(&other.id));
     ensure_heads_can_move(&admin.list_topics().await?, others)?;
@@ -66,7 +66,7 @@ pub async fn run(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result
     moved
 }
 
-async fn move_heads(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
+async fn move_heads(admin: &Operator, node_ids: &[u32], progress: &Progress) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
     let mut next_roll = BTreeMap::new();
     let mut next_look = Instant::now() + ROLL_INTERVAL;
@@ -138,7 +138,7 @@ mod tests {
         (node.name, node.state) = ("segd-1".into(), NodeStatus::Live);
         let topics = [topic("events", 3)];
         let mut others = vec![node; 4];
-        others[0].reserved = Some(seamlog::CheckFor::Stop);
+        others[0].reserved = Some(seamlog::unstable::CheckFor::Stop);
         ensure_heads_can_move(&topics, others.clone()).expect("three nodes are free");
         others[1].leaving = true;
         let error = ensure_heads_can_move(&topics, others).expect_err("two nodes are free");

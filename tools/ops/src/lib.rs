@@ -37,7 +37,7 @@ pub use progress::Progress;
 #[cfg(test)]
 fn _futures_are_send(client: &seamlog::Client, sampler: &mut sample::Sampler, check: nodes::Check) {
     fn is_send(_: impl Send) {}
-    let admin = &client.admin();
+    let admin = &client.operator();
     let progress = &Progress::silent();
     is_send(health::Survey::take(client.config()));
     is_send(sample::Sampler::connect(client.config(), None));

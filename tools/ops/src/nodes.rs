@@ -2,7 +2,8 @@
 
 use crate::error::{OpsError, Result};
 use crate::progress::Progress;
-use seamlog::{Admin, CheckAnswer, CheckFor, ErrorCode, NodeCheck, NodeInfo};
+use seamlog::ErrorCode;
+use seamlog::unstable::{CheckAnswer, CheckFor, NodeCheck, NodeInfo, Operator};
 use std::time::{Duration, Instant};
 
 /// The pause between two questions.
@@ -12,7 +13,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const READING_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Asks metad for the node `name`. Fails with [`OpsError::UnknownNode`] if metad lists none.
-pub async fn find(admin: &Admin, name: &str) -> Result<NodeInfo> {
+pub async fn find(admin: &Operator, name: &str) -> Result<NodeInfo> {
     let mut nodes = admin.list_nodes().await?.into_iter();
     let node = nodes.find(|node| node.name == name);
     node.ok_or_else(|| OpsError::UnknownNode(name.to_owned()))
@@ -41,7 +42,7 @@ pub struct Check {
 impl Check {
     /// Asks about the node, host or zone `name`, and returns the last answer. If metad does not
     /// answer in time, the answer is "unknown".
-    pub async fn run(self, admin: &Admin, name: &str, progress: &Progress) -> Result<NodeCheck> {
+    pub async fn run(self, admin: &Operator, name: &str, progress: &Progress) -> Result<NodeCheck> {
         let began = Instant::now();
         let mut limit = self.wait.unwrap_or_default();
         loop {
@@ -59,7 +60,7 @@ impl Check {
         }
     }
 
-    async fn ask(self, admin: &Admin, name: &str) -> Result<NodeCheck> {
+    async fn ask(self, admin: &Operator, name: &str) -> Result<NodeCheck> {
         let (purpose, reserve) = match self.question {
             Question::Node { purpose, reserve } => (purpose, reserve),
             Question::Zone => return Ok(admin.check_zone(name).await?),

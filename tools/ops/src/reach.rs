@@ -25,7 +25,7 @@ pub fn parse_wait(text: &str) -> Result<Duration, UnitError> {
 /// Gets any answer from metad. Each member of any release tells its status, but that needs an ACL.
 /// An application that knows only routers asks for the time, so that metad logs no refusal.
 async fn ask_metad(client: &Client) -> Result<(), seamlog::Error> {
-    let admin = client.admin();
+    let admin = client.operator();
     if !client.config().metad.is_empty() {
         match admin.status().await {
             Err(error) if error.code() == Some(ErrorCode::NotAuthorized) => {}

@@ -3,7 +3,7 @@
 use crate::error::{OpsError, Result};
 use crate::health::obstacle;
 use crate::progress::Progress;
-use seamlog::{Admin, ClusterHealth, HealthState};
+use seamlog::unstable::{ClusterHealth, HealthState, Operator};
 use seamlog_wire::units::{bytes_rough, count, span};
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Orders the removal of the nodes, except for those that are being removed or gone already. If one
 /// order fails, puts the nodes of this call's earlier orders back into use, even drained ones.
-pub async fn order(admin: &Admin, node_ids: &[u32]) -> Result<()> {
+pub async fn order(admin: &Operator, node_ids: &[u32]) -> Result<()> {
     let mut nodes = admin.list_nodes().await?;
     nodes.retain(|node| node_ids.contains(&node.id) && !node.leaving);
     for (index, node) in nodes.iter().enumerate() {
@@ -36,7 +36,7 @@ pub async fn order(admin: &Admin, node_ids: &[u32]) -> Result<()> {
 /// Waits until metad has forgotten the nodes, however long the copying takes. Fails if somebody
 /// cancels the removal. Also fails, and leaves the order in place, if for `PATIENCE` metad is
 /// silent or nothing moves in a cluster that needs an operator.
-pub async fn wait(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
+pub async fn wait(admin: &Operator, node_ids: &[u32], progress: &Progress) -> Result<()> {
     let mut shown = String::new();
     let mut give_up = Instant::now() + PATIENCE;
     loop {

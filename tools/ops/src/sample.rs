@@ -3,7 +3,8 @@
 
 use crate::{activity, error::Result, reach::Tier};
 use futures::{StreamExt, stream};
-use seamlog::{Client, ClientConfig, ClusterHealth, CopyHealth, GroupInfo, RangeInfo, TopicInfo};
+use seamlog::unstable::{ClusterHealth, CopyHealth, RangeInfo, TopicInfo};
+use seamlog::{Client, ClientConfig, GroupInfo};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -101,11 +102,11 @@ impl Sampler {
     pub async fn take(&mut self) -> Result<Sample> {
         self.began = Instant::now();
         let client = &self.client;
-        let admin = self.client.admin();
+        let admin = self.client.operator();
         let groups = &self.client.groups();
         let (health, mut topics, names) =
             tokio::try_join!(admin.health(), admin.list_topics(), groups.list())?;
-        topics.retain(|topic| !seamlog::is_internal(&topic.name));
+        topics.retain(|topic| !seamlog::unstable::is_internal(&topic.name));
         let mut sample = Sample {
             unix_ms: now_ms(),
             health,

@@ -5,7 +5,8 @@
 
 use crate::error::{OpsError, Result};
 use crate::{Progress, drain, removal};
-use seamlog::{Admin, ErrorCode, MemberInfo, NodeInfo, NodeStatus, TopicInfo};
+use seamlog::ErrorCode;
+use seamlog::unstable::{MemberInfo, NodeInfo, NodeStatus, Operator, TopicInfo};
 use seamlog_wire::members::{MAX_MEMBERS, MemberAddr};
 
 /// The largest count of nodes. Each absent number costs one request.
@@ -38,7 +39,7 @@ pub struct Plan {
 impl Target {
     /// Reads the cluster, and changes nothing. Fails if a topic would have fewer working nodes than
     /// replicas, if metad would have no working majority, or if a count or an address is invalid.
-    pub async fn plan(&self, admin: &Admin) -> Result<Plan> {
+    pub async fn plan(&self, admin: &Operator) -> Result<Plan> {
         let mut plan = Plan::default();
         if let Some(count) = self.segd {
             let nodes = admin.list_nodes().await?;
@@ -70,7 +71,7 @@ impl Plan {
 
     /// Makes the changes, and waits as [`removal::wait`] does. After a failure, a new plan for the
     /// same target continues the work, and one for the former size takes it back.
-    pub async fn run(&self, admin: &Admin, progress: &Progress) -> Result<()> {
+    pub async fn run(&self, admin: &Operator, progress: &Progress) -> Result<()> {
         for id in &self.admit_nodes {
             match admin.drain_node(*id, false).await {
                 // metad does not know the node, so nothing keeps it out.
@@ -193,7 +194,7 @@ fn refuse<T>(why: String) -> Result<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seamlog::MemberState;
+    use seamlog::unstable::MemberState;
 
     /// Plans for nodes from 1 on, and three replicas. `+` works, `-` is dead and `<` is leaving.
     fn nodes(states: &str, count: u32) -> Result<Plan> {

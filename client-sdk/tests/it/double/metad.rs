@@ -25,10 +25,10 @@ impl MetadDouble {
     }
 
     fn topic(&self, name: String) -> TopicInfo {
-        let config = seamlog::TopicConfig {
+        let config = seamlog::unstable::TopicConfig {
             ranges: self.ranges,
-            placement: seamlog::Placement::Sticky,
-            anticipation: seamlog::Anticipation::AtOpen,
+            placement: seamlog::unstable::Placement::Sticky,
+            anticipation: seamlog::unstable::Anticipation::AtOpen,
             segment_bytes: 1 << 20,
             segment_records: 5,
             max_age_ms: 6,

@@ -14,7 +14,7 @@ use crate::report::roll_cost::{self, Reading};
 use crate::target::{Target, TargetError};
 use crate::{clock::RunClock, clock::micros, progress, report::claim::JudgedClaim};
 use futures::{StreamExt, TryStreamExt, stream};
-use seamlog::TopicConfig;
+use seamlog::unstable::TopicConfig;
 use std::time::{Duration, Instant};
 
 /// With fewer records, a segment has no room between its soft mark and its hard cap.

@@ -8,7 +8,7 @@ use crate::cli::{ClusterArgs, LoadArgs, TopicArgs};
 use crate::clock::micros;
 use crate::commands::CommandError;
 use crate::{measure::window::WindowShape, report::roll::Mode};
-use seamlog::{Anticipation, TopicConfig};
+use seamlog::unstable::{Anticipation, TopicConfig};
 use seamlog_wire::units::{parse_bytes, parse_duration, parse_millis};
 use std::{path::PathBuf, str::FromStr, time::Duration};
 

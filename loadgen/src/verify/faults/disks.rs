@@ -4,7 +4,7 @@ use super::Attempt;
 use super::observe::{head, node_name};
 use anyhow::Result;
 use seam_lab::{DiskFault, DiskReply, Lab};
-use seamlog::SegmentStatus;
+use seamlog::unstable::SegmentStatus;
 use std::time::Duration;
 
 /// How long a disk ignores syncs before it loses power. The records acknowledged in this time

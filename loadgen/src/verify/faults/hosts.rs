@@ -46,7 +46,7 @@ impl Attempt<'_> {
         action: fn(&Lab, &str) -> Result<()>,
     ) -> Result<Vec<String>> {
         let routers = self.lab.select("router")?;
-        let leader = self.injector.client.admin().status().await?.leader;
+        let leader = self.injector.client.operator().status().await?.leader;
         let mut names = vec![leader, self.aim_at_head().await?.remove(0)];
         if routers.len() > 1 {
             names.push(routers[choice % routers.len()].name.clone());

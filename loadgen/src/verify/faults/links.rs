@@ -35,7 +35,7 @@ impl Attempt<'_> {
     /// Isolates metad's leader, and waits for an ack and for a roll, which needs a new leader. The
     /// cut lasts until the repair.
     pub(super) async fn cut_metad_leader(&mut self) -> Result<()> {
-        let leader = self.injector.client.admin().status().await?.leader;
+        let leader = self.injector.client.operator().status().await?.leader;
         self.aim_at_head().await?;
         self.hit(&leader, |lab| lab.cut(&leader, &[], Direction::Both))?;
         self.survive().await?;

@@ -64,7 +64,7 @@ impl Attempt<'_> {
         let members = self.lab.select("metad")?;
         Ok(match members.get(choice % (members.len() + 1)) {
             Some(member) => member.name.clone(),
-            None => self.injector.client.admin().status().await?.leader,
+            None => self.injector.client.operator().status().await?.leader,
         })
     }
 }

@@ -8,7 +8,7 @@ use super::Attempt;
 use crate::verify::live::wait_until;
 use anyhow::{Context, Result, bail, ensure};
 use seam_lab::ProcessState;
-use seamlog::{HealthState, NodeStatus, SegmentInfo, SegmentStatus};
+use seamlog::unstable::{HealthState, NodeStatus, SegmentInfo, SegmentStatus};
 use std::time::{Duration, Instant};
 
 /// Short, because a recovery takes only milliseconds.
@@ -30,7 +30,7 @@ pub fn node_name(id: u32) -> String {
 impl Attempt<'_> {
     /// Asks metad for the segments of the loaded topic's first range.
     pub(super) async fn segments(&self) -> Result<Vec<SegmentInfo>> {
-        let admin = self.injector.client.admin();
+        let admin = self.injector.client.operator();
         let topic = admin.describe_topic(&self.injector.topic).await?;
         let range = topic.ranges.into_iter().next();
         Ok(range.context("the topic has no range")?.segments)
@@ -155,9 +155,9 @@ impl Attempt<'_> {
             let state = process.state()?;
             ensure!(state == ProcessState::Running, "{name} is {state}");
         }
-        let leader = self.injector.client.admin().status().await?.leader;
+        let leader = self.injector.client.operator().status().await?.leader;
         ensure!(!leader.is_empty(), "metad has no leader");
-        let health = self.injector.client.admin().health().await?;
+        let health = self.injector.client.operator().health().await?;
         ensure!(
             health.copies.state == HealthState::Healthy,
             "{:?} in {:?}",

@@ -7,7 +7,7 @@ use crate::verify::compare;
 use crate::verify::transactions;
 use anyhow::{Context, Result, ensure};
 use seam_lab::{Progress, Signal};
-use seamlog::{SegmentInfo, SegmentStatus, TopicInfo};
+use seamlog::unstable::{SegmentInfo, SegmentStatus, TopicInfo};
 use std::{collections::BTreeSet, time::Duration};
 
 /// How many successors may be skipped because their primary is also the head's. Killing that node
@@ -117,7 +117,7 @@ impl Attempt<'_> {
 
     /// Kills the leader, and waits for an ack and for a roll, which needs a new leader.
     pub(super) async fn kill_metad_leader(&mut self) -> Result<()> {
-        let leader = self.injector.client.admin().status().await?.leader;
+        let leader = self.injector.client.operator().status().await?.leader;
         self.aim_at_head().await?;
         self.signal(&leader, Signal::Kill)?;
         self.survive().await?;
@@ -148,7 +148,7 @@ impl Attempt<'_> {
         let group = format!("{topic}-kill-all");
         compare::commit_in_group(client, &group, topic, GROUP_RECORDS).await?;
         let mut offsets = compare::group_offsets(client).await?;
-        let mut topics = client.admin().list_topics().await?;
+        let mut topics = client.operator().list_topics().await?;
         // Transactions go on meanwhile, and their own history checks them.
         let busy = transactions::topic_beside(topic);
         offsets.retain(|(_, topic, _), _| *topic != busy);
@@ -166,7 +166,7 @@ impl Attempt<'_> {
         self.await_healthy().await?;
 
         let failures = &mut self.outcome.failures;
-        let mut topics_now = client.admin().list_topics().await?;
+        let mut topics_now = client.operator().list_topics().await?;
         topics_now.retain(is_steady);
         failures.extend(compare::changed_topics(&topics, &topics_now));
         let offsets_now = compare::group_offsets(client).await?;

@@ -33,7 +33,7 @@ fn sockets() -> parking_lot::MutexGuard<'static, Sockets> {
 }
 
 /// Includes a new socket in the figures, until it closes.
-#[cfg_attr(feature = "sim-full", allow(dead_code))]
+#[cfg_attr(any(feature = "sim-full", not(target_os = "linux")), allow(dead_code))]
 pub(super) fn watch(socket: Weak<dyn AsyncUdpSocket>, inode: u64, buffer_bytes: usize) {
     sockets().open.push(Watched {
         socket,

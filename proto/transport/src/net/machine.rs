@@ -2,11 +2,8 @@
 
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime};
 use socket2::{Domain, Protocol, Socket, Type};
-use std::fs::File;
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::OwnedFd;
-use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -34,6 +31,21 @@ pub fn udp(addr: SocketAddr, buffer_bytes: usize) -> io::Result<Arc<dyn AsyncUdp
         );
     }
     socket.bind(&addr.into())?;
+    hand_to_tokio(socket)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn hand_to_tokio(socket: Socket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
+    TokioRuntime.wrap_udp_socket(socket.into())
+}
+
+/// Also watches the socket's drops, which only Linux lists.
+#[cfg(target_os = "linux")]
+fn hand_to_tokio(socket: Socket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
+    use std::fs::File;
+    use std::os::fd::OwnedFd;
+    use std::os::unix::fs::MetadataExt;
+
     // Linux reports twice the granted size, because it adds room for its bookkeeping.
     let granted_bytes = socket.recv_buffer_size()? / 2;
     let file = File::from(OwnedFd::from(socket));

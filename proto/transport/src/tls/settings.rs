@@ -11,6 +11,7 @@ pub const DEFAULT_CRL: &str = "revoked.crl";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct TlsPaths {
     /// The PEM file with the certificates of all trusted CAs.
     pub ca: PathBuf,

@@ -7,7 +7,7 @@ use axum::http::{Request, StatusCode};
 use axum::routing::any;
 use seamlog_transport::grpc::{GrpcConfig, GrpcServer, Peer, authorize, channel, root_cause};
 use seamlog_transport::handshake::HandshakeFailures;
-use seamlog_transport::{Role, TlsMaterial, TlsPaths};
+use seamlog_transport::{Role, TlsMaterial};
 use seamlog_wire::access::Action;
 use std::sync::Arc;
 use std::time::Duration;
@@ -171,10 +171,8 @@ async fn a_client_does_not_trust_any_server() {
         error.contains("segd-2") && error.contains(&server.addr),
         "{error}"
     );
-    let paths = TlsPaths {
-        ca: world.other.ca_cert(),
-        ..world.ca.paths("router-1")
-    };
+    let mut paths = world.ca.paths("router-1");
+    paths.ca = world.other.ca_cert();
     let suspicious = dial(&server, &TlsMaterial::load_untrusted(&paths).unwrap());
     let error = call(&suspicious, "/whoami").await.unwrap_err();
     assert!(error.contains("check the CA"), "{error}");

@@ -213,11 +213,9 @@ async fn a_client_with_the_name_of_a_server_does_not_pass_for_it() {
 async fn the_client_ca_makes_only_clients_and_only_at_routers() {
     let world = World::new();
     let trusting_both = |paths: TlsPaths| {
-        TlsMaterial::load(&TlsPaths {
-            ca: world.ca.ca_cert(),
-            client_ca: Some(world.other.ca_cert()),
-            ..paths
-        })
+        let mut paths = TlsPaths::new(world.ca.ca_cert(), paths.cert, paths.key);
+        paths.client_ca = Some(world.other.ca_cert());
+        TlsMaterial::load(&paths)
     };
     let router = trusting_both(world.ca.issue("router-1", Role::Router).unwrap()).unwrap();
     let outsider = trusting_both(world.other.issue("metad-9", Role::Metad).unwrap()).unwrap();

@@ -5,7 +5,7 @@ use quinn::Endpoint;
 use quinn::crypto::rustls::QuicClientConfig;
 use seamlog_transport::quic::{self, Acceptor, ConnectError, QuicConfig, peer_principal};
 use seamlog_transport::stream::{StreamError, open_bi, open_uni};
-use seamlog_transport::{Role, TlsMaterial, TlsPaths};
+use seamlog_transport::{Role, TlsMaterial};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -147,10 +147,8 @@ async fn a_client_does_not_trust_any_server() {
     );
     assert!(error.to_string().contains("same CA"), "{error}");
 
-    let foreign_ca = TlsPaths {
-        ca: world.other.ca_cert(),
-        ..world.ca.paths("router-1")
-    };
+    let mut foreign_ca = world.ca.paths("router-1");
+    foreign_ca.ca = world.other.ca_cert();
     let suspicious =
         quic::client_endpoint(&TlsMaterial::load_untrusted(&foreign_ca).unwrap(), &config).unwrap();
     let unknown = dial(&suspicious, &server.endpoint, "segd-1").await;

@@ -4,7 +4,7 @@ use quinn::{Connection, Endpoint};
 use seamlog_transport::pki::DevCa;
 use seamlog_transport::quic::{self, Acceptor, QuicConfig};
 use seamlog_transport::stream::{FrameReader, StreamError};
-use seamlog_transport::{Role, TlsMaterial, TlsPaths, provider};
+use seamlog_transport::{Role, TlsMaterial, provider};
 use seamlog_wire::{frame::Frame, msg::ToSegd};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant, SystemTime};
@@ -48,10 +48,8 @@ impl World {
     /// Returns a router that trusts the cluster's CA but has a certificate of the other one.
     pub fn foreigner(&self) -> TlsMaterial {
         self.other.issue("router-9", Role::Router).unwrap();
-        let paths = TlsPaths {
-            ca: self.ca.ca_cert(),
-            ..self.other.paths("router-9")
-        };
+        let mut paths = self.other.paths("router-9");
+        paths.ca = self.ca.ca_cert();
         TlsMaterial::load_untrusted(&paths).unwrap()
     }
 

@@ -3,7 +3,8 @@
 use crate::rig::raw::{RawClient, definite_code, next_message, stream_error};
 use crate::rig::{Cluster, Load, SMALL, TOPIC, Topic, until};
 use bytes::Bytes;
-use seamlog::{ConsumeError, ErrorCode, Offset, ReadFrom, Record, TopicConfig};
+use seamlog::unstable::TopicConfig;
+use seamlog::{ConsumeError, ErrorCode, Offset, ReadFrom, Record};
 use seamlog_wire::batch::{BatchBuilder, BatchLimits, Compression};
 use seamlog_wire::frame::{Frame, HEADER_LEN, MAX_PAYLOAD_BYTES};
 use seamlog_wire::msg::{FromRouter, TailFrom, ToRouter};

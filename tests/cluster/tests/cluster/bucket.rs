@@ -4,7 +4,8 @@
 use crate::rig::{
     Cluster, Load, SMALL, TOPIC, Topic, assert_contains, eventually, find, soon, until,
 };
-use seamlog::{ClusterHealth, Record, TopicConfig};
+use seamlog::Record;
+use seamlog::unstable::{ClusterHealth, TopicConfig};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -138,7 +139,7 @@ async fn a_bucket_that_is_away_fails_no_append_and_gives_readers_an_error() {
     fs::rename(&with.folder, &aside).expect("renamed");
     let config = topic
         .client
-        .admin()
+        .operator()
         .describe_topic(TOPIC)
         .await
         .expect("it exists")
@@ -211,7 +212,7 @@ async fn a_corrupt_object_costs_only_its_corrupt_records() {
 async fn compaction_reads_its_inputs_from_the_bucket_and_its_outputs_go_there() {
     let with = WithBucket::up();
     let compacted = TopicConfig {
-        cleanup: seamlog::Cleanup::Compact,
+        cleanup: seamlog::unstable::Cleanup::Compact,
         min_compaction_lag_ms: 3_600_000,
         ..sized(64 << 10)
     };

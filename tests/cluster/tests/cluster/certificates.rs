@@ -36,7 +36,7 @@ async fn certificates_are_rotated_under_load() {
         assert!(valid_s > 0.0, "{name}: {valid_s}");
     }
     assert_eq!(cluster.metric("all", "tls_reload_failures", ""), 0.0);
-    let is_served = async || cluster.client().admin().status().await.is_ok();
+    let is_served = async || cluster.client().operator().status().await.is_ok();
     eventually("a new client", is_served).await;
 
     // The old certificate fails on QUIC and gRPC, whichever CA its holder trusts.

@@ -6,7 +6,8 @@ use crate::rig::{
 };
 use rskafka::client::ClientBuilder;
 use rskafka::client::partition::UnknownTopicHandling;
-use seamlog::{Cleanup, Offset, ReadFrom, Record, TopicConfig};
+use seamlog::unstable::{Cleanup, TopicConfig};
+use seamlog::{Offset, ReadFrom, Record};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub const QUICK_BACKUPS: &str =
@@ -153,7 +154,8 @@ async fn a_killed_compactor_costs_only_its_compaction_and_an_idle_topic_is_compa
     cluster.refuses(switch_on, &["the older records of each key"]);
     cluster.seam(&format!("{switch_on} --yes"));
 
-    let state = |range: &seamlog::RangeInfo| range.compaction.clone().expect("it is compacted");
+    let state =
+        |range: &seamlog::unstable::RangeInfo| range.compaction.clone().expect("it is compacted");
     topic
         .await_range("a compaction", |it| state(it).running.is_some())
         .await;

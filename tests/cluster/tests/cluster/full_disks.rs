@@ -2,7 +2,8 @@
 
 use crate::rig::{Cluster, assert_contains, eventually, until};
 use seam_lab::DiskFault;
-use seamlog::{Record, TopicConfig};
+use seamlog::Record;
+use seamlog::unstable::TopicConfig;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_free_byte_a_cluster_says_so_restarts_deletes_and_then_goes_on() {

@@ -5,7 +5,8 @@ use crate::rig::{
     Background, Cluster, SMALL, TOPIC, Topic, array, assert_contains, number, text, until,
 };
 use rustix::process::Signal;
-use seamlog::{ReadFrom, Record, TopicConfig};
+use seamlog::unstable::TopicConfig;
+use seamlog::{ReadFrom, Record};
 use seamlog_group::replay::{LogRecord, Replay};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,7 +3,8 @@
 //! later change nothing.
 
 use crate::rig::{Cluster, SMALL, Topic, assert_contains, primary, soon, until};
-use seamlog::{AckMode, ConsumeError, Offset, ReadFrom, Record, TopicConfig};
+use seamlog::unstable::{AckMode, TopicConfig};
+use seamlog::{ConsumeError, Offset, ReadFrom, Record};
 use std::{collections::BTreeSet, ops::Range};
 
 /// The number of records written before each loss.

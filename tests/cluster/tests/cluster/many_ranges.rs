@@ -1,7 +1,8 @@
 //! What many ranges cost: memory, CPU time while they are idle, and rolls.
 
 use crate::rig::{Cluster, SMALL, array, eventually, number, short_or_full, soon};
-use seamlog::{Record, TopicConfig};
+use seamlog::Record;
+use seamlog::unstable::TopicConfig;
 use std::time::Duration;
 
 const ROLES: [&str; 3] = ["segd", "router", "metad"];
@@ -38,7 +39,7 @@ async fn idle_ranges_give_their_memory_back() {
                 ..TopicConfig::default()
             };
             client
-                .admin()
+                .operator()
                 .create_topic(&name, config)
                 .await
                 .expect("created");

@@ -3,7 +3,7 @@
 //! candidate.
 
 use crate::rig::{Cluster, Load, RECORD_BYTES, SPARE_SLOW_NODES, TOPIC, Topic, eventually};
-use seamlog::{Anticipation, NodeStatus, SegmentInfo, SegmentStatus, TopicConfig};
+use seamlog::unstable::{Anticipation, NodeStatus, SegmentInfo, SegmentStatus, TopicConfig};
 use std::time::{Duration, Instant};
 
 const RATE_PER_S: u64 = 256;
@@ -25,7 +25,7 @@ async fn metad_paused() {
         ..TopicConfig::default()
     };
     let topic = cluster.create(TOPIC, config).await;
-    let admin = topic.client.admin();
+    let admin = topic.client.operator();
     let load = Load::start(&topic, SLOW_PER_S).await;
     load.progress(SLOW_PER_S).await;
     topic.roll().await;

@@ -3,12 +3,12 @@
 
 use crate::faults::verify;
 use crate::rig::{Cluster, SMALL, Topic, assert_contains, eventually, read_all, until};
-use seamlog::{ClusterHealth, TopicConfig};
+use seamlog::unstable::{ClusterHealth, TopicConfig};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Asserts that each open and sealed segment has a copy in each of the three zones.
 async fn assert_spread(topic: &Topic) {
-    let nodes = topic.client.admin().list_nodes().await.expect("nodes");
+    let nodes = topic.client.operator().list_nodes().await.expect("nodes");
     let zone_of = BTreeMap::from_iter(nodes.into_iter().map(|node| (node.id, node.zone)));
     for segment in topic.chain().await {
         let holders = segment.copies.holders.iter();

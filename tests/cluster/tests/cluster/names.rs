@@ -1,7 +1,8 @@
 //! A topic's name passes to a new topic.
 
 use crate::rig::{Cluster, TOPIC, assert_contains, eventually, soon};
-use seamlog::{ConsumeError, ErrorCode, ReadFrom, Record, TopicConfig};
+use seamlog::unstable::TopicConfig;
+use seamlog::{ConsumeError, ErrorCode, ReadFrom, Record};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_outlive_their_topic() {
@@ -22,7 +23,7 @@ async fn clients_outlive_their_topic() {
     away.pause(0).expect("paused");
 
     old.client
-        .admin()
+        .operator()
         .delete_topic(TOPIC)
         .await
         .expect("deleted");

@@ -22,7 +22,12 @@ async fn a_cluster_with_its_log_in_etcd_rolls_on() {
     };
     await_more_rolls(3).await;
 
-    let status = topic.client.admin().status().await.expect("metad answers");
+    let status = topic
+        .client
+        .operator()
+        .status()
+        .await
+        .expect("metad answers");
     cluster.kill(&status.leader);
     load.next_ack().await;
     await_more_rolls(2).await;

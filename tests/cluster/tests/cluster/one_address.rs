@@ -1,7 +1,8 @@
 //! A client that knows only one router does all that an application does (ADR 51).
 
 use crate::rig::{Cluster, SMALL, array, assert_contains};
-use seamlog::{Client, ErrorCode, TopicOptions};
+use seamlog::unstable::TopicOptions;
+use seamlog::{Client, ErrorCode};
 use std::fs;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -23,7 +24,7 @@ async fn a_client_needs_only_a_router() {
     assert_eq!(status["metad"][0]["state"], "leader");
     assert_eq!(array(&status["nodes"]).len(), 3);
 
-    let admin = cluster.client().admin();
+    let admin = cluster.client().operator();
     let again = admin.create_topic("events", TopicOptions::default()).await;
     assert_eq!(
         again.expect_err("it exists").code(),
@@ -42,7 +43,9 @@ async fn a_client_needs_only_a_router() {
     cluster.feed("produce events", "d\n");
     assert_eq!(cluster.seam("consume events"), "a\nb\nc\nd\n");
     settings.request_timeout_ms = 2_000;
-    let hasty = Client::connect(settings).expect("valid settings").admin();
+    let hasty = Client::connect(settings)
+        .expect("valid settings")
+        .operator();
     let error = hasty
         .delete_topic("other")
         .await

@@ -2,7 +2,7 @@
 
 use crate::rig::{Cluster, SMALL, SPARE_SLOW_NODES, eventually, primary, read_all};
 use seam_lab::ProcessState;
-use seamlog::TopicConfig;
+use seamlog::unstable::TopicConfig;
 
 fn metrics_addr(cluster: &Cluster, name: &str) -> String {
     let services = cluster.lab.topology().expect("a topology").services;
@@ -24,7 +24,7 @@ async fn await_reason(cluster: &Cluster, name: &str, reason: &str) {
 async fn removed_processes_idle_until_they_are_admitted_and_only_metad_needs_a_leader() {
     let cluster = Cluster::up("--metad 3 --segd 4 --router 1");
     let (topic, records) = cluster.with_sealed(TopicConfig::default(), 2).await;
-    let admin = topic.client.admin();
+    let admin = topic.client.operator();
     let members = admin.list_members().await.expect("members");
     cluster.refuses("cluster scale --segd 2 --metad 2 --yes", &["events"]);
     assert!(!cluster.seam("nodes").contains("leaving"));
@@ -69,7 +69,7 @@ async fn a_node_hands_its_head_over_and_is_ready_on_a_new_disk_only_when_filled(
     cluster.seam("status --wait 60s");
     cluster.seam("dev replace-disk segd-2");
     await_ready(&cluster, "segd-2");
-    let nodes = topic.client.admin().list_nodes().await.expect("nodes");
+    let nodes = topic.client.operator().list_nodes().await.expect("nodes");
     let copies = nodes[1].copies;
     assert!(copies.held >= 4 && copies.to_repair == 0, "{copies:?}");
     assert_eq!(read_all(&topic).await, records);

@@ -2,7 +2,7 @@
 //! exit statuses and metrics say what is lacking.
 
 use crate::rig::{Cluster, SMALL, TOPIC, array, assert_contains, number, read_all, until};
-use seamlog::TopicConfig;
+use seamlog::unstable::TopicConfig;
 use serde_json::json;
 use std::os::unix::fs::FileExt;
 use std::{fs, time::Duration};
@@ -89,7 +89,7 @@ async fn a_flipped_bit_and_a_deleted_file_are_repaired_without_a_reader() {
     // The paused node cannot repair the corruption before the audit has shown that it notices it.
     cluster.pause("segd-1");
     let path = first_file("segd-1");
-    let admin = topic.client.admin();
+    let admin = topic.client.operator();
     let bytes = fs::read(&path).expect("readable");
     let file = fs::File::options().write(true).open(&path);
     let middle = bytes.len() / 2;
@@ -169,7 +169,7 @@ async fn a_node_deletes_the_part_of_a_segment_that_it_no_longer_holds() {
     cluster.seam("dev kill segd-2");
     assert!(has_part());
     cluster.seam(&format!("topic alter {TOPIC} --replicas 2 --yes"));
-    let is_dropped = |range: &seamlog::RangeInfo| {
+    let is_dropped = |range: &seamlog::unstable::RangeInfo| {
         let sealed = range.chain().filter(|it| it.end.is_some());
         let mut holders = sealed.flat_map(|it| &it.copies.holders);
         holders.all(|it| it.node != 2)

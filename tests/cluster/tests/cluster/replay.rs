@@ -3,7 +3,7 @@
 
 use crate::rig::{Cluster, TOPIC, Topic, number, primary};
 use rand::{Rng, SeedableRng, rngs::SmallRng};
-use seamlog::SegmentInfo;
+use seamlog::unstable::SegmentInfo;
 
 const FILE_BYTES: usize = 50 << 20;
 

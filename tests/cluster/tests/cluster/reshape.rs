@@ -1,7 +1,8 @@
 //! Native clients meet added ranges and deleted records.
 
 use crate::rig::{Cluster, TOPIC, assert_contains, eventually, soon};
-use seamlog::{ConsumeError, Offset, ReadFrom, Record, TopicConfig};
+use seamlog::unstable::TopicConfig;
+use seamlog::{ConsumeError, Offset, ReadFrom, Record};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

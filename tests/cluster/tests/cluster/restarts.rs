@@ -2,7 +2,8 @@
 //! acknowledged records survive, and the load continues.
 
 use crate::rig::{Cluster, read_all, short_or_full};
-use seamlog::{Record, SegmentInfo, TopicConfig};
+use seamlog::Record;
+use seamlog::unstable::{SegmentInfo, TopicConfig};
 
 const RATE_PER_S: u64 = 200;
 

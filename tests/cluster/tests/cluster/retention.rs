@@ -2,10 +2,8 @@
 //! Readers that it overtakes learn what they missed and continue. New settings apply at once.
 
 use crate::rig::{Cluster, TOPIC, Topic, assert_contains, eventually, send, soon};
-use seamlog::{
-    AlterTopic, ConsumeError, Consumer, Offset, RangeInfo, ReadFrom, Record, SegmentStatus,
-    TopicConfig,
-};
+use seamlog::unstable::{AlterTopic, RangeInfo, SegmentStatus, TopicConfig};
+use seamlog::{ConsumeError, Consumer, Offset, ReadFrom, Record};
 use std::{collections::BTreeSet, ops::Range};
 
 const SEGMENT_BYTES: u64 = 64 << 10;
@@ -71,7 +69,7 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
         ..TopicConfig::default()
     };
     let topic = cluster.create(TOPIC, config).await;
-    let admin = topic.client.admin();
+    let admin = topic.client.operator();
     let producer = topic.producer().await;
     let write = async |offsets: Range<u64>| {
         for offset in offsets {

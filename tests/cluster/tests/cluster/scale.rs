@@ -2,7 +2,8 @@
 
 use crate::rig::{Cluster, read_all};
 use seam_lab::{Progress, ScaleTarget};
-use seamlog::{Client, RangeInfo};
+use seamlog::Client;
+use seamlog::unstable::RangeInfo;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scale_under_load() {
@@ -14,7 +15,7 @@ async fn scale_under_load() {
     let scaled = cluster.lab.scale(&targets, &Progress::silent()).await;
     scaled.expect("scaled");
     cluster.await_all_live().await;
-    let nodes = topic.client.admin().list_nodes().await.expect("nodes");
+    let nodes = topic.client.operator().list_nodes().await.expect("nodes");
     assert_eq!(nodes.len(), 7);
     for node in [6, 7] {
         let is_used = |range: &RangeInfo| range.chain().any(|one| one.replicas.contains(&node));

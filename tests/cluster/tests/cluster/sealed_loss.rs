@@ -2,7 +2,8 @@
 //! exactly these records, and the readers go on. A full copy that returns later is kept aside.
 
 use crate::rig::{Cluster, assert_contains, eventually, soon};
-use seamlog::{ConsumeError, ErrorCode, Offset, ReadFrom, Record, TopicConfig};
+use seamlog::unstable::TopicConfig;
+use seamlog::{ConsumeError, ErrorCode, Offset, ReadFrom, Record};
 use std::{
     fs,
     os::unix::fs::FileExt,
@@ -41,7 +42,7 @@ async fn readers_wait_for_unreadable_records_until_an_operator_gives_up_exactly_
         topic.await_roll_of(&head).await;
         sealed.push(head.id);
     }
-    let admin = topic.client.admin();
+    let admin = topic.client.operator();
     let timeout = crate::rig::TIMEOUT;
     cluster
         .lab

@@ -1,7 +1,7 @@
 //! With a bucket, a group's log rolls by age. Routers keep its segments few, and its commits safe.
 
 use crate::rig::{Cluster, SMALL, TOPIC, Topic, eventually, find};
-use seamlog::{ClusterHealth, TopicConfig};
+use seamlog::unstable::{ClusterHealth, TopicConfig};
 
 /// No router lets a group's log keep this many segments.
 const TOO_MANY: usize = 128;
@@ -48,7 +48,7 @@ async fn a_long_log_loses_its_old_segments_and_no_commit_even_in_a_restore() {
     let since_ms = seamlog_transport::clock::unix_ms();
     find("a backup of the short log", async || {
         roll().await;
-        let health = log.client.admin().health().await.ok()?;
+        let health = log.client.operator().health().await.ok()?;
         newest(&health).filter(|ms| *ms > since_ms + seam_lab::BACKUP_MS)
     })
     .await;

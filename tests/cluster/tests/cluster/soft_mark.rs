@@ -2,7 +2,7 @@
 //! successors are soon ready in time again.
 
 use crate::rig::{Cluster, RECORD_BYTES};
-use seamlog::RollRecord;
+use seamlog::unstable::RollRecord;
 use std::time::Duration;
 
 const SLOW_PER_S: u64 = 100;

@@ -30,7 +30,7 @@ async fn scale(cluster: &Cluster, routers: u32) {
 
 /// Waits until the routers, in the order of their names, have these numbers of busy connections.
 async fn await_busy(cluster: &Cluster, expected: &[u32]) {
-    let admin = cluster.client().admin();
+    let admin = cluster.client().operator();
     eventually(&format!("{expected:?} busy connections"), async || {
         let routers = admin.health().await.expect("an answer").routers;
         Vec::from_iter(routers.iter().map(|it| it.busy_connections)) == expected

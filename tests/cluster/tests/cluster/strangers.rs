@@ -25,10 +25,8 @@ async fn strangers_get_nowhere() {
     let foreign = |role: Role| {
         let name = format!("{role}-9");
         other_ca.issue(&name, role).expect("issued");
-        TlsPaths {
-            ca: ours.ca.clone(),
-            ..other_ca.paths(&name)
-        }
+        let TlsPaths { cert, key, .. } = other_ca.paths(&name);
+        TlsPaths::new(ours.ca.clone(), cert, key)
     };
 
     // QUIC rejects a certificate of another CA, even with the right role, and a missing one.

@@ -3,7 +3,8 @@
 use crate::rig::kafka::{Connection, Fields};
 use crate::rig::{Cluster, SMALL, TOPIC, send, until};
 use bytes::Buf;
-use seamlog::{Offset, ReadFrom, Record, TopicConfig};
+use seamlog::unstable::TopicConfig;
+use seamlog::{Offset, ReadFrom, Record};
 use seamlog_transport::clock::unix_ms;
 use std::time::Duration;
 

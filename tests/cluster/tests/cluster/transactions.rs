@@ -4,9 +4,9 @@
 use crate::compaction::QUICK_BACKUPS;
 use crate::rig::{Cluster, SMALL, TOPIC, Topic, assert_contains, eventually, primary, soon};
 use anyhow::Result;
+use seamlog::unstable::{Cleanup, TopicConfig};
 use seamlog::{
-    Certainty, Cleanup, ErrorCode, Isolation, Offset, ReadFrom, Record, TopicConfig, Transaction,
-    TransactionalProducer,
+    Certainty, ErrorCode, Isolation, Offset, ReadFrom, Record, Transaction, TransactionalProducer,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,7 +43,7 @@ async fn read(topic: &Topic, range: u32, isolation: Isolation) -> String {
 
 /// Waits until no transaction is open or lacks markers, and then reads the committed records.
 async fn settled(topic: &Topic, range: u32) -> String {
-    let all = topic.client.transactions();
+    let all = topic.client.operator().transactions();
     let is_quiet = async || all.list(false).await.is_ok_and(|it| it.is_empty());
     eventually("all transactions to finish", is_quiet).await;
     read(topic, range, Isolation::Committed).await
@@ -233,7 +233,7 @@ async fn neither_an_aborted_nor_an_open_value_replaces_a_committed_one() -> Resu
     let mut transaction = producer.begin().await?;
     put(&mut transaction, 0, "open").await?;
     cluster.seam("topic compact events --no-wait");
-    let clean = |range: &seamlog::RangeInfo| range.compaction.as_ref().map(|it| it.clean);
+    let clean = |range: &seamlog::unstable::RangeInfo| range.compaction.as_ref().map(|it| it.clean);
     topic
         .await_range("a swap", |it| clean(it) == Some(Offset(6)))
         .await;
@@ -304,12 +304,13 @@ async fn an_application_uses_only_its_own_transactional_ids_and_topics() -> Resu
             .is_err_and(refused)
     );
     assert!(
-        shop.transactions()
+        shop.operator()
+            .transactions()
             .abort("other", 0)
             .await
             .is_err_and(refused)
     );
-    assert_eq!(shop.transactions().list(true).await?, []);
+    assert_eq!(shop.operator().transactions().list(true).await?, []);
 
     let mut producer = shop.transactional("shop-1").build().await?;
     let mut transaction = producer.begin().await?;
@@ -432,7 +433,7 @@ async fn no_participant_raises_the_ack_quorum_of_the_log_above_a_majority() -> R
     let topic = cluster.create(TOPIC, strict).await;
     let mut producer = topic.client.transactional(ID).build().await?;
     put(&mut producer.begin().await?, 0, "a").await?;
-    let admin = topic.client.admin();
+    let admin = topic.client.operator();
     let has_majority = async || {
         let log = admin.describe_topic("seam.txn").await;
         log.is_ok_and(|it| (it.config.replicas, it.config.ack_quorum) == (4, 3))

@@ -33,7 +33,7 @@ fn topic_rows() -> String {
 fn roll_section() -> String {
     let mut text = String::from(
         "\n## Measures of a roll\n\n\
-         `Admin::roll_history` returns these fields, and `seam roll explain` draws them.\n\
+         metad keeps these fields for each roll, and `seam roll explain` draws them.\n\
          A duration is 0 if the phase did not happen or metad's leader changed meanwhile.\n\n\
          | field | meaning |\n| --- | --- |\n",
     );

@@ -71,7 +71,7 @@ pub fn before_upgrade(config: TopicConfig) -> TopicConfig {
 /// Gives the topic the plan's settings, which ends the endless lag that it has from the upgrade.
 pub async fn start_after_upgrade(client: &Client) {
     let settings = settings_of(&plan().topic);
-    retry(async || client.admin().alter_topic(TOPIC, settings).await).await;
+    retry(async || client.operator().alter_topic(TOPIC, settings).await).await;
 }
 
 fn settings_of(config: &TopicConfig) -> AlterTopic {
@@ -85,7 +85,7 @@ fn settings_of(config: &TopicConfig) -> AlterTopic {
 
 /// Asks for compaction up to the topic's end, and does not wait for it.
 pub async fn request(client: Client) {
-    retry(async || client.admin().compact_topic(TOPIC).await).await;
+    retry(async || client.operator().compact_topic(TOPIC).await).await;
 }
 
 impl World {

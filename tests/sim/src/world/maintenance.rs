@@ -46,7 +46,7 @@ async fn try_for_a_while(request: impl AsyncFn() -> bool) -> bool {
 /// Asks all ranges to roll. Gives up silently after `TRIES` failures.
 pub async fn roll(client: Client) {
     for name in topics() {
-        try_for_a_while(async || client.admin().roll_topic(name, None).await.is_ok()).await;
+        try_for_a_while(async || client.operator().roll_topic(name, None).await.is_ok()).await;
     }
 }
 
@@ -57,19 +57,19 @@ pub async fn set_replicas(client: Client, replicas: u8, ack_quorum: u8) {
         ack_quorum: Some(ack_quorum),
         ..AlterTopic::default()
     };
-    try_for_a_while(async || client.admin().alter_topic(TOPIC, patch).await.is_ok()).await;
+    try_for_a_while(async || client.operator().alter_topic(TOPIC, patch).await.is_ok()).await;
 }
 
 /// Orders the node's removal, and does not wait for it. Gives up silently after `TRIES` failures.
 pub async fn remove(client: Client, n: u8) {
-    try_for_a_while(async || client.admin().remove_node(id_of(n).0).await.is_ok()).await;
+    try_for_a_while(async || client.operator().remove_node(id_of(n).0).await.is_ok()).await;
 }
 
 /// Reserves the node for a stop. Gives up silently after `TRIES` answers other than yes.
 pub async fn reserve(client: Client, n: u8) {
     try_for_a_while(async || {
         let check = client
-            .admin()
+            .operator()
             .reserve_node(id_of(n).0, CheckFor::Stop)
             .await;
         check.is_ok_and(|check| check.answer == CheckAnswer::Yes)
@@ -91,7 +91,11 @@ pub fn rejoin(n: u8) {
 /// Lets a removed node join with its old disk.
 async fn admit(client: Client, n: u8) {
     while world(|world| world.meta.node(id_of(n)).is_none())
-        && client.admin().drain_node(id_of(n).0, false).await.is_err()
+        && client
+            .operator()
+            .drain_node(id_of(n).0, false)
+            .await
+            .is_err()
     {
         host::sleep_us(RETRY_US).await;
     }
@@ -120,7 +124,7 @@ pub async fn end_mutual_wait() {
 pub async fn wipe(client: Client, n: u8) {
     let is_reserved = async || {
         let check = client
-            .admin()
+            .operator()
             .reserve_node(id_of(n).0, CheckFor::Wipe)
             .await;
         let answer = check.map_or(CheckAnswer::Unknown, |check| check.answer);
@@ -153,7 +157,7 @@ pub async fn rescue(client: Client, view: SegmentView) {
         view.spec.id
     );
     tokio::spawn(async move {
-        let admin = client.admin();
+        let admin = client.operator();
         loop {
             if let Ok(loss) = admin.sealed_loss(TOPIC, range).await
                 && !loss.segments.is_empty()
@@ -195,7 +199,7 @@ async fn read(client: &Client, range: u32, view: &SegmentView) {
 /// Deletes the topic and the Kafka group in metad. Does not wait for the nodes' files.
 pub async fn delete_topic(client: Client) {
     while world(|world| world.meta.topic_named(TOPIC).is_some()) {
-        let _ = client.admin().delete_topic(TOPIC).await;
+        let _ = client.operator().delete_topic(TOPIC).await;
         host::sleep_us(RETRY_US).await;
     }
     while world(|world| world.meta.topic_named(GROUP_LOG).is_some()) {

@@ -30,7 +30,7 @@ pub async fn start(client: Client) {
     plan.bucket.iter().for_each(|it| it.apply_to(&mut config));
     while world(|world| world.ranges().is_empty()) {
         host::sleep_us(120 * MS).await;
-        let _ = client.admin().create_topic(TOPIC, config.clone()).await;
+        let _ = client.operator().create_topic(TOPIC, config.clone()).await;
     }
     world(|world| world.operator = Some(client.clone()));
     let mut rng = Rng::new(plan.seed, 4);
@@ -41,7 +41,7 @@ pub async fn start(client: Client) {
         let at = rng.between(first_us, plan.heal_at_us);
         tokio::spawn(async move {
             sleep_until(at).await;
-            client.admin().roll_topic(topic, None).await
+            client.operator().roll_topic(topic, None).await
         });
     }
     for (at, fault) in &plan.faults {
@@ -81,7 +81,7 @@ async fn sleep_until(at: u64) {
 
 async fn finish_upgrade(client: Client, at: u64) {
     sleep_until(at).await;
-    while client.admin().finish_upgrade().await.is_err() {
+    while client.operator().finish_upgrade().await.is_err() {
         host::sleep_us(200 * MS).await;
     }
     world(|world| world.reached(Situation::LevelRises, true));
@@ -95,7 +95,7 @@ async fn add_ranges(client: Client, interval_us: u64) {
     let ranges = plan().topic.ranges;
     for total in 2..=ranges {
         host::sleep_us(interval_us).await;
-        while client.admin().add_ranges(TOPIC, total).await.is_err() {
+        while client.operator().add_ranges(TOPIC, total).await.is_err() {
             host::sleep_us(200 * MS).await;
         }
     }
@@ -108,19 +108,19 @@ async fn delete_records(client: Client, interval_us: u64) {
         range = (range + 1) % world(|world| world.ranges().len().max(1) as u32);
         if let Ok(ends) = client.offsets(TOPIC, range).await {
             let before = Offset(ends.earliest.0.midpoint(ends.latest.0));
-            let _ = client.admin().delete_records(TOPIC, range, before).await;
+            let _ = client.operator().delete_records(TOPIC, range, before).await;
         }
     }
 }
 
 async fn drain(client: Client, node: u32, during: std::ops::Range<u64>) {
     sleep_until(during.start).await;
-    let _ = client.admin().drain_node(node, true).await;
+    let _ = client.operator().drain_node(node, true).await;
     sleep_until(during.end).await;
     // The request above may take effect late, and a dead node comes back still drained.
     loop {
         if world(|world| world.is_draining(seamlog_wire::NodeId(node))) {
-            let _ = client.admin().drain_node(node, false).await;
+            let _ = client.operator().drain_node(node, false).await;
         }
         host::sleep_us(200 * MS).await;
     }
@@ -128,7 +128,7 @@ async fn drain(client: Client, node: u32, during: std::ops::Range<u64>) {
 
 /// Accepts the loss of each head of the topic `name` that has been stuck for `patience_us`.
 async fn accept_losses(client: Client, name: &str, mut patience_us: u64) {
-    let admin = client.admin();
+    let admin = client.operator();
     let mut stuck_since = BTreeMap::new();
     loop {
         host::sleep_us(50 * MS).await;

@@ -80,7 +80,7 @@ impl World {
                 }
             }
             (Proc::Client(n), Seen::Stepped) => {
-                if let Some(producer) = core.downcast_ref::<seamlog::ProducerCore>() {
+                if let Some(producer) = core.downcast_ref::<seamlog::unstable::ProducerCore>() {
                     producer.assert_invariants();
                 }
                 // Only the core knows where a consumer starts that has received nothing yet.

@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use clap::Subcommand;
 use seam_ops::bucket::{self, view};
 use seam_ops::{Progress, reach::parse_wait};
-use seamlog::{BucketHealth, BucketNode};
+use seamlog::unstable::{BucketHealth, BucketNode};
 use serde_json::{Value, json};
 use std::time::Duration;
 

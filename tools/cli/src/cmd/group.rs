@@ -104,7 +104,7 @@ impl GroupCommand {
         let groups = client.groups();
         match self {
             GroupCommand::List => {
-                let topics = client.admin().list_topics().await?;
+                let topics = client.operator().list_topics().await?;
                 let topics = Vec::from_iter(topics.into_iter().map(|topic| topic.name));
                 let (names, unreadable) = groups.among(topics).await;
                 if out.is_json() {

@@ -110,7 +110,7 @@ pub struct Init {
     /// One more ACL to start with, such as "allow User:CN=shop write topic:orders". Repeat the
     /// flag for several.
     #[arg(long, value_name = "RULE")]
-    first_rule: Vec<seamlog::policy::Acl>,
+    first_rule: Vec<seamlog::unstable::policy::Acl>,
     #[command(flatten)]
     folder: Folder,
 }

@@ -6,7 +6,7 @@ use crate::output::Out;
 use crate::session;
 use anyhow::{Result, ensure};
 use clap::Subcommand;
-use seamlog::MemberInfo;
+use seamlog::unstable::MemberInfo;
 use serde_json::json;
 
 const UPDATE_SETTINGS: &str = "\

@@ -32,7 +32,7 @@ impl Position {
             Position::Ago(ms) => (ms, ReadFrom::Timestamp),
             Position::RecordTimeAgo(ms) => (ms, ReadFrom::RecordTime),
         };
-        let ask = async { i64::try_from(client.admin().cluster_time().await.ok()??).ok() };
+        let ask = async { i64::try_from(client.operator().cluster_time().await.ok()??).ok() };
         let told_ms = tokio::time::timeout(TIME_WAIT, ask).await.ok().flatten();
         let now_ms = told_ms.unwrap_or_else(|| {
             eprintln!("seam: using this machine's clock; the cluster's needs metad and 3 nodes");

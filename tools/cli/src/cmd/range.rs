@@ -6,7 +6,7 @@ use crate::output::Out;
 use crate::session;
 use anyhow::{Context, Result, bail};
 use clap::Subcommand;
-use seamlog::{Admin, LossConsent, RangeInfo, TopicInfo};
+use seamlog::unstable::{LossConsent, Operator, RangeInfo, TopicInfo};
 
 /// Commands for one range of a topic.
 #[derive(Clone, Debug, Subcommand)]
@@ -99,7 +99,7 @@ pub(super) fn find_range(topic: &TopicInfo, index: u32) -> Result<&RangeInfo> {
 
 /// Always fails, with a message that says what would be lost and how to confirm.
 async fn warn(
-    admin: &Admin,
+    admin: &Operator,
     topic: &str,
     range: u32,
     global: &Global,

@@ -7,7 +7,7 @@ use crate::session;
 use crate::units::bytes_rough;
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use seamlog::{RouterLoad, RouterView};
+use seamlog::unstable::{RouterLoad, RouterView};
 use serde_json::{Value, json};
 
 #[derive(Debug, Args)]

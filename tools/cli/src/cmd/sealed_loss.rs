@@ -2,7 +2,7 @@
 
 use crate::output::Out;
 use anyhow::Result;
-use seamlog::{Admin, LossConsent, SealedLoss};
+use seamlog::unstable::{LossConsent, Operator, SealedLoss};
 use std::time::{Duration, Instant};
 
 /// How long the command waits for the nodes to search their disks, and how often it asks.
@@ -11,7 +11,7 @@ const SEARCH_POLL: Duration = Duration::from_millis(250);
 
 /// Returns the unreadable records of a range. Asks again for up to `SEARCH_WAIT` while nodes are
 /// still searching or an error is retryable. After that the list may be incomplete.
-pub async fn list(admin: &Admin, topic: &str, range: u32) -> Result<SealedLoss> {
+pub async fn list(admin: &Operator, topic: &str, range: u32) -> Result<SealedLoss> {
     let since = Instant::now();
     loop {
         let loss = admin.sealed_loss(topic, range).await;
@@ -29,7 +29,7 @@ pub async fn list(admin: &Admin, topic: &str, range: u32) -> Result<SealedLoss> 
 /// Gives up the records that the user has confirmed, for good, and prints them. Fails if their list
 /// has changed, or has an absent node that `consent` does not name.
 pub async fn accept(
-    admin: &Admin,
+    admin: &Operator,
     topic: &str,
     range: u32,
     consent: LossConsent,

@@ -9,7 +9,7 @@ use anyhow::Result;
 use clap::Args;
 use seam_ops::Progress;
 use seam_ops::health::{Finding, Severity, Survey};
-use seamlog::HealthState;
+use seamlog::unstable::HealthState;
 use std::time::{Duration, Instant};
 
 /// The pause between two surveys of `--wait`.

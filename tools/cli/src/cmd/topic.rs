@@ -10,7 +10,8 @@ use crate::session;
 use anyhow::{Result, ensure};
 use clap::Subcommand;
 use seam_ops::activity;
-use seamlog::{Admin, AlterTopic, BucketMode, Cleanup, Offset, TopicConfig};
+use seamlog::Offset;
+use seamlog::unstable::{AlterTopic, BucketMode, Cleanup, Operator, TopicConfig};
 use serde_json::json;
 
 const STAYS_IN_BUCKET: &str =
@@ -142,12 +143,12 @@ impl TopicCommand {
             TopicCommand::Defaults(defaults) => defaults.run(global, out).await,
             TopicCommand::List { all } => {
                 let mut topics = admin().await?.list_topics().await?;
-                topics.retain(|topic| all || !seamlog::is_internal(&topic.name));
+                topics.retain(|topic| all || !seamlog::unstable::is_internal(&topic.name));
                 topic_view::list(&topics, out)
             }
             TopicCommand::Describe { topic } => {
                 let client = session::open_metad(global).await?;
-                let info = client.admin().describe_topic(&topic).await?;
+                let info = client.operator().describe_topic(&topic).await?;
                 let ranges = (0..info.config.ranges).filter(|_| !out.is_json());
                 let ends = seam_ops::ends::of(&client, &topic, ranges).await;
                 topic_view::describe(&info, &ends, out)
@@ -247,7 +248,7 @@ fn warn_of_unused_local_age(config: &TopicConfig) {
 
 /// Returns a further line for a deletion, if the topic has a bucket. A failure to find that out
 /// must not fail the deletion.
-async fn bucket_note(admin: &Admin, topic: &str) -> &'static str {
+async fn bucket_note(admin: &Operator, topic: &str) -> &'static str {
     match admin.describe_topic(topic).await {
         Ok(info) if info.bucket.is_some() => STAYS_IN_BUCKET,
         Ok(_) | Err(_) => "",

@@ -4,7 +4,7 @@ use crate::units;
 use anyhow::{Result, ensure};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
-use seamlog::{AlterTopic, NewTopic, TopicConfig, TopicOptions};
+use seamlog::unstable::{AlterTopic, NewTopic, TopicConfig, TopicOptions};
 use seamlog_wire::topic::{SettingUnit, TopicSetting};
 use seamlog_wire::units::{FOREVER, FOREVER_MS};
 use serde::Deserialize;

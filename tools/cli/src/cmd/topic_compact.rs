@@ -5,7 +5,7 @@ use crate::output::Out;
 use crate::units::{bytes_rough, count};
 use anyhow::{Context, Result, bail};
 use seam_ops::Progress;
-use seamlog::{Admin, CompactionInfo, TopicInfo};
+use seamlog::unstable::{CompactionInfo, Operator, TopicInfo};
 use serde_json::json;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const MAX_FAILURES: u32 = 3;
 
 /// Records the request. Unless `no_wait` is set, shows the progress until each range is done. A
 /// signal or repeated failures end the command, but the request stays.
-pub async fn run(admin: &Admin, topic: &str, no_wait: bool, out: &mut Out) -> Result<()> {
+pub async fn run(admin: &Operator, topic: &str, no_wait: bool, out: &mut Out) -> Result<()> {
     admin.compact_topic(topic).await?;
     if no_wait {
         let text = format!("{topic} is being compacted: see `seam topic describe {topic}`");
@@ -53,7 +53,7 @@ pub async fn run(admin: &Admin, topic: &str, no_wait: bool, out: &mut Out) -> Re
     )
 }
 
-async fn wait(admin: &Admin, topic: &str, progress: &Progress) -> Result<TopicInfo> {
+async fn wait(admin: &Operator, topic: &str, progress: &Progress) -> Result<TopicInfo> {
     let mut failures_before = Vec::new();
     loop {
         let info = admin.describe_topic(topic).await?;

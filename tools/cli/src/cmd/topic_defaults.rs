@@ -8,7 +8,7 @@ use crate::units::count;
 use anyhow::{Result, ensure};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use seamlog::{AlterDefaults, NewTopic, TopicConfig, TopicOptions};
+use seamlog::unstable::{AlterDefaults, NewTopic, TopicConfig, TopicOptions};
 
 #[derive(Clone, Debug, Args)]
 pub struct Defaults {

@@ -4,8 +4,9 @@ use crate::output::{Out, or_dash};
 use crate::units;
 use anyhow::Result;
 use seam_ops::{bucket, copies_view};
-use seamlog::{
-    CompactionInfo, HealthState, Offsets, RangeInfo, SegmentInfo, TopicConfig, TopicInfo,
+use seamlog::Offsets;
+use seamlog::unstable::{
+    CompactionInfo, HealthState, RangeInfo, SegmentInfo, TopicConfig, TopicInfo,
 };
 use seamlog_wire::topic::{BUCKET_ROLL_AGE_MS, SettingUnit, kafka};
 use std::collections::BTreeMap;

@@ -7,7 +7,8 @@ use crate::{session, units};
 use anyhow::{Context, Result};
 use clap::Subcommand;
 use seam_ops::{activity, reach::Tier};
-use seamlog::{Client, TransactionInfo, TransactionStatus};
+use seamlog::Client;
+use seamlog::unstable::{TransactionInfo, TransactionStatus};
 use serde_json::json;
 use std::time::Duration;
 
@@ -47,7 +48,9 @@ impl TxnCommand {
         Tier::Router.reach(&client, global.wait).await?;
         activity::set("waiting for the log of transactions");
         match self {
-            TxnCommand::List { all } => list(&client.transactions().list(all).await?, out),
+            TxnCommand::List { all } => {
+                list(&client.operator().transactions().list(all).await?, out)
+            }
             TxnCommand::Describe { id } => describe(&find(&client, &id).await?, out),
             TxnCommand::Abort { id, consent } => {
                 let found = find(&client, &id).await?;
@@ -59,7 +62,7 @@ impl TxnCommand {
                 consent.ask(&format!(
                     "abort the transaction of {id} and fence its producer"
                 ))?;
-                client.transactions().abort(&id, number).await?;
+                client.operator().transactions().abort(&id, number).await?;
                 let text = format!("the transaction of {id} is aborted");
                 out.json_or_line(&json!({ "aborted": id, "number": number }), text)
             }
@@ -68,7 +71,7 @@ impl TxnCommand {
 }
 
 async fn find(client: &Client, id: &str) -> Result<TransactionInfo> {
-    let found = client.transactions().describe(id).await?;
+    let found = client.operator().transactions().describe(id).await?;
     found.with_context(|| format!("there is no transactional id {id:?}; see `seam txn list --all`"))
 }
 

@@ -142,9 +142,9 @@ fn export_line(client: &Path, current: Option<PathBuf>) -> Option<String> {
 /// Returns a user's topic, if the cluster has one and metad answers.
 async fn existing_topic(lab: &Lab) -> Option<String> {
     let client = seamlog::Client::connect(lab.client_config().ok()?).ok()?;
-    let topics = client.admin().list_topics().await.ok()?;
+    let topics = client.operator().list_topics().await.ok()?;
     let mut names = topics.into_iter().map(|topic| topic.name);
-    names.find(|name| !seamlog::is_internal(name))
+    names.find(|name| !seamlog::unstable::is_internal(name))
 }
 
 fn step(command: &str, comment: &str) -> String {

@@ -7,7 +7,8 @@ mod watch;
 use crate::Progress;
 use crate::error::{OpsError, Result};
 use futures::{StreamExt, stream};
-use seamlog::{Admin, BucketHealth, ErrorCode, HealthState};
+use seamlog::ErrorCode;
+use seamlog::unstable::{BucketHealth, HealthState, Operator};
 use seamlog_wire::topic::is_group_log;
 use seamlog_wire::units::{bytes_rough, count};
 use std::collections::BTreeSet;
@@ -21,7 +22,7 @@ const STATUS_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Returns the state of the bucket. Fails if the cluster has none. Waits briefly for a leader that
 /// has not heard from the nodes yet.
-pub async fn status(admin: &Admin) -> Result<BucketHealth> {
+pub async fn status(admin: &Operator) -> Result<BucketHealth> {
     let began = Instant::now();
     loop {
         let health = admin.health().await?;
@@ -37,9 +38,9 @@ pub async fn status(admin: &Admin) -> Result<BucketHealth> {
 }
 
 /// Lets the cluster write to the bucket, and waits until the bucket has a backup of the cluster's
-/// own lineage. See [`Admin::adopt_bucket`] for `force`. Fails with the cause after `timeout`.
+/// own lineage. See [`Operator::adopt_bucket`] for `force`. Fails with the cause after `timeout`.
 pub async fn adopt(
-    admin: &Admin,
+    admin: &Operator,
     force: bool,
     timeout: Duration,
     progress: &Progress,
@@ -60,7 +61,7 @@ pub async fn adopt(
 /// Compares the bucket with the metadata, and has the nodes `read` every byte if asked to. Returns
 /// the bucket's state with the finished verification. Fails with the cause after `timeout`.
 pub async fn verify(
-    admin: &Admin,
+    admin: &Operator,
     read: bool,
     timeout: Duration,
     progress: &Progress,
@@ -90,7 +91,11 @@ pub async fn verify(
 /// Rolls the heads of all topics with a bucket and of the groups' logs. Then waits until a restore
 /// would have all that they acknowledged before this call. Fails with the cause after `timeout`,
 /// and at once if the cluster only reads the bucket.
-pub async fn flush(admin: &Admin, timeout: Duration, progress: &Progress) -> Result<BucketHealth> {
+pub async fn flush(
+    admin: &Operator,
+    timeout: Duration,
+    progress: &Progress,
+) -> Result<BucketHealth> {
     let mut watch = Watch::new(admin, timeout, progress);
     let start_ms = watch.look().await?.now_ms;
     let mut rolled = BTreeSet::new();
@@ -124,7 +129,7 @@ pub async fn flush(admin: &Admin, timeout: Duration, progress: &Progress) -> Res
 
 /// Asks the uploading topics that are not in `rolled` to roll, and adds them. Returns false if the
 /// caller must try again for some.
-async fn roll_others(admin: &Admin, rolled: &mut BTreeSet<String>) -> Result<bool> {
+async fn roll_others(admin: &Operator, rolled: &mut BTreeSet<String>) -> Result<bool> {
     let topics = match admin.list_topics().await {
         Err(error) if error.is_retryable() => return Ok(false),
         listed => listed?,

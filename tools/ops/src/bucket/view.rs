@@ -1,7 +1,7 @@
 //! Puts the state of the bucket into words, for the `seam` command and for the console.
 
 use crate::copies_view;
-use seamlog::{BucketHealth, BucketUse, SegmentInfo, TopicBucket};
+use seamlog::unstable::{BucketHealth, BucketUse, SegmentInfo, TopicBucket};
 use seamlog_wire::units::{bytes_rough, count, span};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -75,7 +75,7 @@ pub fn place(segment: &SegmentInfo) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seamlog::{BucketObject, CopyCondition, HolderInfo, KeptBackup};
+    use seamlog::unstable::{BucketObject, CopyCondition, HolderInfo, KeptBackup};
     use seamlog_wire::bucket::{DatedName, Folder};
 
     #[test]

@@ -3,13 +3,13 @@
 use crate::Progress;
 use crate::error::{OpsError, Result};
 use crate::health::{Finding, bucket_obstacle};
-use seamlog::{Admin, BucketHealth, HealthState};
+use seamlog::unstable::{BucketHealth, HealthState, Operator};
 use std::time::{Duration, Instant};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Watch<'a> {
-    admin: &'a Admin,
+    admin: &'a Operator,
     progress: &'a Progress,
     began: Instant,
     timeout: Duration,
@@ -18,7 +18,7 @@ pub(super) struct Watch<'a> {
 }
 
 impl<'a> Watch<'a> {
-    pub fn new(admin: &'a Admin, timeout: Duration, progress: &'a Progress) -> Self {
+    pub fn new(admin: &'a Operator, timeout: Duration, progress: &'a Progress) -> Self {
         Watch {
             admin,
             progress,

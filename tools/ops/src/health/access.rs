@@ -1,7 +1,7 @@
 //! Warns if ACLs have no effect, or if metad's members disagree about the admins.
 
 use super::Finding;
-use seamlog::Status;
+use seamlog::unstable::Status;
 use seamlog_wire::codec::OLDEST_LEVEL;
 use seamlog_wire::finding::FindingCode::{
     AclsNotEnforced, AdminsMisconfigured, PrincipalUnmatchable,

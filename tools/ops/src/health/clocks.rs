@@ -1,7 +1,7 @@
 //! Finds the metad members and segd nodes whose wall clocks disagree with the others.
 
 use super::{Finding, FindingCode};
-use seamlog::Status;
+use seamlog::unstable::Status;
 use seamlog_wire::units::span;
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! A health finding, and the rules that nest each finding under the one that causes it (ADR 89).
 
-use seamlog::HealthState;
+use seamlog::unstable::HealthState;
 use seamlog_wire::finding::FindingCode::{self, *};
 use seamlog_wire::finding::Severity;
 use serde::Serialize;

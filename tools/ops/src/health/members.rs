@@ -1,6 +1,6 @@
 //! Combines what metad's members say about themselves with what their leader says about them.
 
-use seamlog::{MemberInfo, MemberState};
+use seamlog::unstable::{MemberInfo, MemberState};
 use serde::Serialize;
 
 /// The result of querying one metad member or router.

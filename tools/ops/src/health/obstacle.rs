@@ -3,7 +3,7 @@
 
 use super::{Finding, Survey};
 use crate::copies_view::abridged;
-use seamlog::ClusterHealth;
+use seamlog::unstable::ClusterHealth;
 use seamlog_wire::finding::FindingCode::*;
 use std::collections::BTreeSet;
 

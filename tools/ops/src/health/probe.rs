@@ -1,7 +1,8 @@
 //! Queries single members and routers, and finds those that belong to another cluster (ADR 45).
 
 use super::members::{PeerState, PeerStatus};
-use seamlog::{Client, ClientConfig, Error, MemberInfo, Peer, Status};
+use seamlog::unstable::{MemberInfo, Status};
+use seamlog::{Client, ClientConfig, Error, Peer};
 
 /// The answer of one member or router to a new client, which accepts any cluster id.
 pub struct Probe {
@@ -21,7 +22,7 @@ impl Probe {
         alone.routers.clear();
         let asked = async {
             let client = Client::connect(alone)?;
-            let status = client.admin().status().await?;
+            let status = client.operator().status().await?;
             let state = match status.leader.as_str() {
                 _ if status.joining => PeerState::Joining,
                 "" => PeerState::NoLeader,
@@ -44,7 +45,7 @@ impl Probe {
         let asked = async {
             let client = Client::connect(alone)?;
             client.connect_router().await?;
-            let time = client.admin().cluster_time().await;
+            let time = client.operator().cluster_time().await;
             Ok::<_, Error>(Probe {
                 lacks_metad: time.is_err_and(|error| error.is_retryable()),
                 ..Probe::new(peer, PeerState::Answers, client.cluster_id())
@@ -119,7 +120,7 @@ fn a_removed_member_does_not_count() {
     let kept = MemberInfo {
         name: "kept".into(),
         addr: String::new(),
-        state: seamlog::MemberState::Leader,
+        state: seamlog::unstable::MemberState::Leader,
     };
     ignore_removed(&mut members, &[kept]);
     assert_eq!(

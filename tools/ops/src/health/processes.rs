@@ -2,8 +2,8 @@
 
 use super::{Finding, PeerState, PeerStatus, Survey};
 use crate::copies_view::node_activity;
-use seamlog::HealthState::{Healing, Healthy, NeedsOperator};
-use seamlog::{CutFrom, NodeInfo, NodeStatus, RouterCut};
+use seamlog::unstable::HealthState::{Healing, Healthy, NeedsOperator};
+use seamlog::unstable::{CutFrom, NodeInfo, NodeStatus, RouterCut};
 use seamlog_wire::finding::FindingCode::{self, *};
 use seamlog_wire::units::count;
 use std::collections::BTreeSet;

@@ -2,8 +2,8 @@
 
 use super::{Finding, Survey};
 use crate::copies_view::{self, UNREADABLE_REMEDY, abridged};
-use seamlog::HealthState::NeedsOperator;
-use seamlog::{RangeHealth, Wait};
+use seamlog::unstable::HealthState::NeedsOperator;
+use seamlog::unstable::{RangeHealth, Wait};
 use seamlog_wire::finding::FindingCode::*;
 use seamlog_wire::units::count;
 use std::collections::{BTreeMap, BTreeSet};

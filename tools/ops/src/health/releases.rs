@@ -1,7 +1,7 @@
 //! Collects from metad's members which release each process runs, and how far an upgrade is.
 
 use super::{Finding, FindingCode};
-use seamlog::Status;
+use seamlog::unstable::Status;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 

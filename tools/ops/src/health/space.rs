@@ -1,7 +1,7 @@
 //! Finds the disks of members and nodes that are low or full, or fill within three days.
 
 use super::{Finding, FindingCode};
-use seamlog::{HealthState, NodeInfo, NodeStatus, SpaceLevel, Status, TopicBytes};
+use seamlog::unstable::{HealthState, NodeInfo, NodeStatus, SpaceLevel, Status, TopicBytes};
 use seamlog_wire::space::{WARN_WITHIN_S, largest_text};
 use seamlog_wire::units::{bytes_rough, span};
 use serde::Serialize;

@@ -10,10 +10,11 @@ use super::space::{DiskWarning, disk_findings, disk_warnings};
 use crate::copies_view;
 use crate::error::Result;
 use futures::future::{join, join_all, join3};
-use seamlog::{
-    BucketHealth, Client, ClientConfig, ClusterHealth, CopyHealth, CutFrom, ErrorCode, HealthState,
-    NodeInfo, RangeHealth, RouterCut, RouterLoad, Wait,
+use seamlog::unstable::{
+    BucketHealth, ClusterHealth, CopyHealth, CutFrom, HealthState, NodeInfo, RangeHealth,
+    RouterCut, RouterLoad, Wait,
 };
+use seamlog::{Client, ClientConfig, ErrorCode};
 use seamlog_wire::units::count;
 use serde::Serialize;
 
@@ -98,7 +99,7 @@ impl Survey {
                     .map(|peer| Probe::router(&bounded, peer)),
             ),
         );
-        let admin = whole.admin();
+        let admin = whole.operator();
         let ((mut members, mut routers), mut health, mut listed) =
             join3(processes, admin.health(), admin.list_members()).await;
         let ours = refuse_strangers(&mut members, &mut routers);
@@ -110,7 +111,7 @@ impl Survey {
                     .iter()
                     .any(|it| it.row.addr == peer.addr && it.cluster == ours)
             });
-            let admin = Client::connect(own)?.admin();
+            let admin = Client::connect(own)?.operator();
             (health, listed) = join(admin.health(), admin.list_members()).await;
         }
         ignore_removed(&mut members, listed.as_deref().unwrap_or_default());
@@ -237,7 +238,7 @@ mod tests {
     use crate::health::PeerState;
     use HealthState::{Healing, Healthy, NeedsOperator, Unknown};
     use PeerState::{Leader, Learner, NoAnswer};
-    use seamlog::NodeStatus::{Dead, Live, Silent};
+    use seamlog::unstable::NodeStatus::{Dead, Live, Silent};
 
     #[test]
     fn peer_states_keep_their_words_in_json() {

@@ -2,8 +2,8 @@
 
 use super::probe::Probe;
 use super::*;
-use seamlog::NodeStatus::{self, Dead, Live};
-use seamlog::{ClusterHealth, HealthState, NodeInfo, RangeHealth, Wait};
+use seamlog::unstable::NodeStatus::{self, Dead, Live};
+use seamlog::unstable::{ClusterHealth, HealthState, NodeInfo, RangeHealth, Wait};
 
 /// Returns three nodes whose disks fill, and a range that lacks a copy on the last.
 fn cluster(last: NodeStatus) -> ClusterHealth {
@@ -42,7 +42,7 @@ fn outline(survey: &Survey) -> Vec<String> {
 
 #[test]
 fn a_router_that_is_cut_off_gets_one_finding_and_needs_an_operator() {
-    use seamlog::{CutFrom, RouterCut};
+    use seamlog::unstable::{CutFrom, RouterCut};
     let mut health = cluster(Live);
     for from in [CutFrom::Metad, CutFrom::Node("segd-1".into())] {
         let router = "router-2".into();
@@ -58,7 +58,7 @@ fn a_router_that_is_cut_off_gets_one_finding_and_needs_an_operator() {
 
 #[test]
 fn closed_tcp_ports_share_one_finding_and_leave_the_cluster_healthy() {
-    use seamlog::{CutFrom, RouterCut};
+    use seamlog::unstable::{CutFrom, RouterCut};
     let mut health = ClusterHealth::default();
     health.copies.state = HealthState::Healthy;
     health.nodes = cluster(Live).nodes;

@@ -2,7 +2,7 @@
 //! stopped job, such as Flink's, may need to repeat its last commit when it resumes.
 
 use super::Finding;
-use seamlog::RouterLoad;
+use seamlog::unstable::RouterLoad;
 use seamlog_wire::finding::FindingCode::ManyTransactionalIds;
 
 const WARNING_PERCENT: u8 = 90;

@@ -4,7 +4,7 @@ pub mod timeline;
 pub mod why;
 
 use crate::{activity, error::Result};
-use seamlog::{Admin, RollRecord};
+use seamlog::unstable::{Operator, RollRecord};
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -15,7 +15,7 @@ const HISTORY_DEPTH: u32 = 16;
 
 /// Waits until all `segments` have rolled or `timeout` has passed. Returns the recorded rolls.
 pub async fn wait(
-    admin: &Admin,
+    admin: &Operator,
     topic: &str,
     segments: &[u64],
     timeout: Duration,

@@ -4,7 +4,7 @@
 //! message that ends another, so the phases can be chained without comparing clocks. A round trip
 //! is split evenly between its two directions.
 
-use seamlog::{RollRecord, RollRecovery, TopicInfo};
+use seamlog::unstable::{RollRecord, RollRecovery, TopicInfo};
 use seamlog_wire::roll::GateStats;
 use seamlog_wire::{NodeId, SegmentId};
 use serde::Serialize;

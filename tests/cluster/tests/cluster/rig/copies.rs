@@ -3,7 +3,7 @@
 
 use super::{Cluster, TIMEOUT, TOPIC, Topic, assert_contains, find};
 use seam_lab::CopyAudit;
-use seamlog::{ClusterHealth, TopicConfig};
+use seamlog::unstable::{ClusterHealth, TopicConfig};
 
 impl Cluster {
     /// Creates [`TOPIC`] with `config` and at least `segments` small sealed segments, and waits
@@ -23,7 +23,7 @@ impl Cluster {
 
     /// Waits until the cluster is healthy and the disks really hold all copies.
     pub async fn audit(&self) -> CopyAudit {
-        let audit = self.lab.audit(&self.client().admin(), TIMEOUT).await;
+        let audit = self.lab.audit(&self.client().operator(), TIMEOUT).await;
         audit.expect("all copies are on the disks")
     }
 
@@ -34,7 +34,7 @@ impl Cluster {
         what: &str,
         condition: impl Fn(&ClusterHealth) -> bool,
     ) -> ClusterHealth {
-        let admin = self.client().admin();
+        let admin = self.client().operator();
         find(what, async || admin.health().await.ok().filter(&condition)).await
     }
 

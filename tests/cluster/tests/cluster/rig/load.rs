@@ -6,7 +6,8 @@
 use super::{Cluster, TOPIC, Topic, eventually, soon};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use seamlog::{ConsumedRecord, ErrorCode, Producer, ReadFrom, Record, TopicConfig};
+use seamlog::unstable::TopicConfig;
+use seamlog::{ConsumedRecord, ErrorCode, Producer, ReadFrom, Record};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};

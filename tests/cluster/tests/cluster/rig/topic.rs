@@ -2,10 +2,9 @@
 //! Helpers panic on errors, and polling helpers after 60 seconds; `what` names the awaited event.
 
 use super::{Cluster, eventually, find};
-use seamlog::{
-    Client, Consumer, NodeStatus, Producer, RangeInfo, ReadFrom, Record, RollRecord, SegmentStatus,
-};
-use seamlog::{SegmentInfo, TopicConfig};
+use seamlog::unstable::{NodeStatus, RangeInfo, RollRecord, SegmentStatus};
+use seamlog::unstable::{SegmentInfo, TopicConfig};
+use seamlog::{Client, Consumer, Producer, ReadFrom, Record};
 
 #[derive(Clone)]
 pub struct Topic {
@@ -28,13 +27,17 @@ impl Cluster {
     /// Creates a topic through a new client.
     pub async fn create(&self, name: &'static str, config: TopicConfig) -> Topic {
         let client = self.client();
-        client.admin().create_topic(name, config).await.expect(name);
+        client
+            .operator()
+            .create_topic(name, config)
+            .await
+            .expect(name);
         Topic { client, name }
     }
 
     /// Waits until metad lists every node as live.
     pub async fn await_all_live(&self) {
-        let admin = self.client().admin();
+        let admin = self.client().operator();
         let all_live = async || {
             let nodes = admin.list_nodes().await;
             nodes.is_ok_and(|nodes| nodes.iter().all(|node| node.state == NodeStatus::Live))
@@ -91,7 +94,7 @@ impl Topic {
 
     /// Asks metad for the first range.
     pub async fn range(&self) -> RangeInfo {
-        let described = self.client.admin().describe_topic(self.name).await;
+        let described = self.client.operator().describe_topic(self.name).await;
         described.expect("metad answers").ranges.remove(0)
     }
 
@@ -102,7 +105,7 @@ impl Topic {
         condition: impl Fn(&RangeInfo) -> bool,
     ) -> RangeInfo {
         let look = async || {
-            let described = self.client.admin().describe_topic(self.name).await;
+            let described = self.client.operator().describe_topic(self.name).await;
             Some(described.ok()?.ranges.remove(0)).filter(&condition)
         };
         find(what, look).await
@@ -152,13 +155,13 @@ impl Topic {
 
     /// Requests a roll of every range, and does not wait for it.
     pub async fn roll(&self) {
-        let admin = self.client.admin();
+        let admin = self.client.operator();
         admin.roll_topic(self.name, None).await.expect("requested");
     }
 
     /// Returns the rolls and recoveries of all ranges, oldest first.
     pub async fn rolls(&self) -> Vec<RollRecord> {
-        let rolls = self.client.admin().roll_history(self.name, 0).await;
+        let rolls = self.client.operator().roll_history(self.name, 0).await;
         rolls.expect("metad answers")
     }
 
@@ -166,7 +169,7 @@ impl Topic {
     /// metad.
     pub async fn await_rolls(&self, total: usize) -> Vec<RollRecord> {
         let look = async || {
-            let rolls = self.client.admin().roll_history(self.name, 0).await;
+            let rolls = self.client.operator().roll_history(self.name, 0).await;
             rolls.ok().filter(|rolls| rolls.len() >= total)
         };
         find("more rolls", look).await

@@ -41,7 +41,7 @@ async fn switch(client: Client, bucket: BucketPlan) {
             local_age_ms: Some(bucket.local_age_ms),
             ..AlterTopic::default()
         };
-        while let Err(error) = client.admin().alter_topic(TOPIC, patch).await {
+        while let Err(error) = client.operator().alter_topic(TOPIC, patch).await {
             world(|world| trace!(world, "the bucket's switch fails: {error}"));
             host::sleep_us(200 * MS).await;
         }

@@ -152,7 +152,7 @@ async fn use_restored_cluster(prefixes: Vec<Prefix>, newest: DatedName) {
         assert_eq!(kept, found + 1, "B5: a restored group loses a commit");
     }
     world(|world| world.bucket.is_unadopted = false);
-    let admin = client.admin();
+    let admin = client.operator();
     let force_at_us = host::now_us() + ADOPTION_US;
     let forces = || world(|world| world.has_late_backup(newest)) || host::now_us() > force_at_us;
     retry(|| admin.adopt_bucket(forces())).await;

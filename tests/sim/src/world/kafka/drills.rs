@@ -213,7 +213,7 @@ async fn idle_groups(operator: Client) {
         Visitor::new(OPERATOR, &group).commit(1, false).await;
         logs.push(topic_of(&group));
     }
-    let admin = operator.admin();
+    let admin = operator.operator();
     let config = retry(|| admin.describe_topic(&logs[0])).await.config;
     while head_of(NEWER).is_none() {
         let _ = admin.create_topic(NEWER, config.clone()).await;

@@ -7,8 +7,10 @@ use crate::session;
 use crate::units::count;
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use seamlog::Admin;
-use seamlog::policy::{Acl, AclFilter, Effect, MAX_CHANGES, Operation, PolicyChange, ResourceType};
+use seamlog::unstable::Operator;
+use seamlog::unstable::policy::{
+    Acl, AclFilter, Effect, MAX_CHANGES, Operation, PolicyChange, ResourceType,
+};
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -132,7 +134,7 @@ impl Acls {
 
     /// Returns the named ACLs, or `all` of the principal. Fails if one does not exist, because the
     /// operator would believe an access revoked while another ACL still grants it.
-    async fn existing(&self, admin: &Admin, all: bool) -> Result<Vec<Acl>> {
+    async fn existing(&self, admin: &Operator, all: bool) -> Result<Vec<Acl>> {
         let principal = &self.principal;
         let filter = AclFilter {
             principal: Some(principal.clone()),
@@ -214,7 +216,7 @@ impl AclCommand {
 }
 
 /// Warns if `principal` needs a password that nobody has. The operator may have left out `CN=`.
-pub async fn warn_of_unknown_user(admin: &Admin, principal: &str) -> Result<()> {
+pub async fn warn_of_unknown_user(admin: &Operator, principal: &str) -> Result<()> {
     if let Some(name) = principal.strip_prefix("User:")
         && seamlog_wire::policy::check_user_name(name).is_ok()
         && !admin.list_users().await?.iter().any(|user| user == name)
@@ -227,7 +229,7 @@ pub async fn warn_of_unknown_user(admin: &Admin, principal: &str) -> Result<()> 
 }
 
 async fn apply(
-    admin: &Admin,
+    admin: &Operator,
     acls: &[Acl],
     to_change: fn(Acl) -> PolicyChange,
     verb: &str,

@@ -6,10 +6,11 @@ use crate::output::{Out, spaced, warn};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use seam_hosts::application::Application;
-use seamlog::policy::{
+use seamlog::ClientConfig;
+use seamlog::unstable::policy::{
     AccessInfo, Acl, Operation, PolicyChange, ResourceType, draw_password, new_user,
 };
-use seamlog::{Admin, ClientConfig, RouterView};
+use seamlog::unstable::{Operator, RouterView};
 use seamlog_wire::access::Principal;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -52,7 +53,7 @@ impl Issue {
     pub async fn run(
         self,
         global: &Global,
-        admin: &Admin,
+        admin: &Operator,
         info: &AccessInfo,
         out: &mut Out,
     ) -> Result<()> {
@@ -127,7 +128,7 @@ impl Issue {
     }
 
     /// Warns of names that may be misspelled. It refuses none: an admin may create the topic later.
-    async fn warn_of_missing_topics(&self, admin: &Admin) -> Result<()> {
+    async fn warn_of_missing_topics(&self, admin: &Operator) -> Result<()> {
         let topics = admin.list_topics().await?;
         for name in BTreeSet::from_iter(self.produce.iter().chain(&self.consume)) {
             if !name.ends_with('*') && !topics.iter().any(|topic| topic.name == *name) {

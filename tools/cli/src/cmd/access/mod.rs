@@ -13,8 +13,8 @@ use crate::output::{Out, printable, spaced, warn};
 use crate::session;
 use anyhow::Result;
 use clap::Subcommand;
-use seamlog::Admin;
-use seamlog::policy::{AccessInfo, Mode, PolicyChange, PolicyChanged};
+use seamlog::unstable::Operator;
+use seamlog::unstable::policy::{AccessInfo, Mode, PolicyChange, PolicyChanged};
 use serde_json::json;
 
 #[derive(Debug, Subcommand)]
@@ -58,7 +58,7 @@ impl AccessCommand {
 }
 
 /// Changes the policy, and warns of the routers that have not confirmed the change.
-pub async fn change(admin: &Admin, changes: Vec<PolicyChange>) -> Result<PolicyChanged> {
+pub async fn change(admin: &Operator, changes: Vec<PolicyChange>) -> Result<PolicyChanged> {
     let done = admin.change_policy(changes).await?;
     if !done.lagging_routers.is_empty() {
         warn(&[format!(

@@ -8,8 +8,8 @@ use crate::output::Out;
 use crate::session;
 use anyhow::{Result, ensure};
 use clap::Subcommand;
-use seamlog::Admin;
-use seamlog::policy::{PolicyChange, draw_password, new_user};
+use seamlog::unstable::Operator;
+use seamlog::unstable::policy::{PolicyChange, draw_password, new_user};
 use seamlog_wire::policy::check_user_name;
 use serde_json::json;
 
@@ -85,7 +85,7 @@ fn ensure_known(users: &[String], name: &str) -> Result<()> {
     Ok(())
 }
 
-async fn set_password(admin: &Admin, name: &str, out: &mut Out) -> Result<()> {
+async fn set_password(admin: &Operator, name: &str, out: &mut Out) -> Result<()> {
     let password = draw_password();
     let user = Box::new(new_user(name, &password));
     let lagging = change(admin, vec![PolicyChange::SetUser(user)])

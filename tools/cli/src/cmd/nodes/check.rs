@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use seam_ops::Progress;
 use seam_ops::nodes::{Check, Question, find};
-use seamlog::{CheckAnswer, CheckFor, NodeCheck};
+use seamlog::unstable::{CheckAnswer, CheckFor, NodeCheck};
 use serde_json::json;
 use std::time::Duration;
 
@@ -65,7 +65,7 @@ impl CheckArgs {
     /// Prints the answer with its reasons, and fails with [`CheckFailed`] unless it is yes. If
     /// metad does not answer in time, the answer is "unknown".
     pub async fn run(&self, global: &Global, out: &mut Out) -> Result<()> {
-        let admin = session::open(global)?.admin();
+        let admin = session::open(global)?.operator();
         let purpose = match self.action {
             NodeAction::Stop => CheckFor::Stop,
             NodeAction::Wipe if self.quick => CheckFor::QuickWipe,

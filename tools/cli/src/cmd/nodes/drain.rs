@@ -6,7 +6,7 @@ use crate::output::Out;
 use crate::session;
 use anyhow::Result;
 use seam_ops::{Progress, drain, nodes::find};
-use seamlog::NodeStatus;
+use seamlog::unstable::NodeStatus;
 use serde_json::json;
 
 /// Drains the node `name` and waits until its open segments have rolled to other nodes. Fails if

@@ -11,8 +11,8 @@ use crate::{session, units};
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use seam_ops::copies_view;
-use seamlog::SpaceLevel;
-use seamlog::{CheckFor, NodeInfo, NodeStatus};
+use seamlog::unstable::SpaceLevel;
+use seamlog::unstable::{CheckFor, NodeInfo, NodeStatus};
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use crate::global::Global;
 use crate::output::{Out, spaced};
 use crate::session;
 use anyhow::Result;
-use seamlog::NodeOrphans;
+use seamlog::unstable::NodeOrphans;
 
 /// The most ids in one row of the table.
 const SHOWN: usize = 10;

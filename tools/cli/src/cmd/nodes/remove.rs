@@ -7,7 +7,7 @@ use crate::{interrupt, session};
 use anyhow::{Context, Result};
 use clap::Args;
 use seam_ops::{OpsError, Progress, nodes::find, removal};
-use seamlog::NodeStatus;
+use seamlog::unstable::NodeStatus;
 use serde_json::json;
 
 #[derive(Clone, Debug, Args)]

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use seam_ops::health::{Finding, FindingCode, Survey};
 use seam_ops::sample::{Sample, Sampler};
-use seamlog::HealthState;
+use seamlog::unstable::HealthState;
 use seamlog_service::metrics::{Gauge, OTHER, Registry, serve_metrics};
 use std::{cmp::Reverse, net::SocketAddr, time::Duration};
 

@@ -5,7 +5,7 @@ use crate::output::{columns, or_dash};
 use crate::units::{bytes_rough, span};
 use seam_ops::copies_view;
 use seam_ops::sample::{GroupSample, Sample, TopicSample};
-use seamlog::{HealthState, NodeInfo, NodeStatus, RouterLoad};
+use seamlog::unstable::{HealthState, NodeInfo, NodeStatus, RouterLoad};
 use std::{cmp::Reverse, time::Duration};
 
 /// Returns a summary and the tables of topics, groups, nodes and routers. The longest tables lose

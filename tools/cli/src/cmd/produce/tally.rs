@@ -155,15 +155,16 @@ impl Tally {
 mod tests {
     use super::*;
     use seamlog::Offset;
-    use seamlog_wire::error::WireError;
+    use seamlog_wire::error::{ErrorCode, WireError};
 
     /// Returns the tally of one line for each outcome: a range and offset, or an error code.
     fn tally_of(outcomes: &[Result<(u32, u64), ErrorCode>]) -> Tally {
         let mut tally = Tally::default();
         for outcome in outcomes {
-            let outcome = outcome.map(|(range, offset)| Ack {
-                range,
-                offset: Offset(offset),
+            let outcome = outcome.map(|(range, offset)| {
+                let mut ack = Ack::default();
+                (ack.range, ack.offset) = (range, Offset(offset));
+                ack
             });
             let outcome = outcome.map_err(|code| WireError::refused(code, "refused").into());
             tally.sent += 1;

@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use seam_ops::roll::timeline::{Timeline, primary, range_index};
 use seam_ops::roll::why;
-use seamlog::{RollAnnouncement, RollRecovery, TopicInfo};
+use seamlog::unstable::{RollAnnouncement, RollRecovery, TopicInfo};
 use seamlog_wire::admin::TracedRoll;
 use seamlog_wire::roll::RollCause;
 use serde_json::{Value, json};

@@ -6,7 +6,7 @@ use crate::{session, units};
 use anyhow::Result;
 use clap::Args;
 use seam_ops::roll::why::as_millis;
-use seamlog::RangeRoll;
+use seamlog::unstable::RangeRoll;
 use seamlog_transport::clock::unix_ms;
 use serde_json::{Value, json};
 use std::time::Duration;

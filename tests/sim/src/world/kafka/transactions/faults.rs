@@ -6,7 +6,8 @@ use crate::world::kafka::drills::{OPERATOR, cut};
 use crate::world::process::Proc;
 use crate::world::servers::{crash, draw, pause, replace_disk};
 use crate::world::{MS, log, plan};
-use seamlog::{Cleanup, Client, TopicConfig};
+use seamlog::Client;
+use seamlog::unstable::{Cleanup, TopicConfig};
 use seamlog_wire::txn::LOG_TOPIC;
 
 const FAULTS: usize = 3;
@@ -20,7 +21,7 @@ pub async fn inject(client: &Client, topic: &TopicConfig) {
     for _ in 0..FAULTS {
         host::sleep_us(draw(OPERATOR, |rng| rng.between(30 * MS, 300 * MS))).await;
         if topic.cleanup == Cleanup::Compact {
-            let _ = client.admin().compact_topic(NAME).await;
+            let _ = client.operator().compact_topic(NAME).await;
         }
         strike(client, &mut may_lose_disk).await;
     }
@@ -48,7 +49,7 @@ async fn strike(client: &Client, may_lose_disk: &mut bool) {
         8 => log().depose(50, for_us, 0),
         9 if std::mem::take(may_lose_disk) => replace_disk(node, for_us),
         10 => {
-            let _ = client.admin().roll_topic(LOG_TOPIC, None).await;
+            let _ = client.operator().roll_topic(LOG_TOPIC, None).await;
             waits_us = 0;
         }
         _ => {

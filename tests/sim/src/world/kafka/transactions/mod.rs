@@ -16,7 +16,8 @@ use loadgen_history::transactions::Fate;
 use loadgen_transactions::{RANGES, TransactionLoad};
 use parking_lot::Mutex;
 use reader::Reader;
-use seamlog::{Cleanup, Client, TopicConfig};
+use seamlog::Client;
+use seamlog::unstable::{Cleanup, TopicConfig};
 use std::cell::Cell;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -44,7 +45,7 @@ pub fn draw(seed: u64) -> Plan {
 }
 
 pub async fn run(client: Client) {
-    let admin = client.admin();
+    let admin = client.operator();
     let usual = retry(|| admin.describe_topic(TOPIC)).await.config;
     // An episode may have left too few replicas to bear a crash.
     if usual.ack_quorum >= usual.replicas {

@@ -1,11 +1,11 @@
 //! Lists and removes the routers that have registered to serve Kafka clients.
 
-use super::Admin;
+use super::Operator;
 use crate::error::Error;
 use seamlog_wire::admin::request;
 use seamlog_wire::routers::RouterView;
 
-impl Admin {
+impl Operator {
     /// Returns the routers that have registered a Kafka listener, running or not, ordered by
     /// broker id.
     pub async fn list_routers(&self) -> Result<Vec<RouterView>, Error> {

@@ -1,15 +1,15 @@
 //! Operators' calls on the cluster's bucket (its object store): adopt it after a restore, verify
 //! it, and delete its orphans, the objects of segments that no range has.
 
-use super::Admin;
+use super::Operator;
 use crate::error::Error;
 use seamlog_wire::admin::request;
 
-impl Admin {
+impl Operator {
     /// Lets a cluster that was restored or bootstrapped again write to its bucket and delete from
     /// it. Never call it in a drill, a trial restore beside the real cluster: the real one would
     /// stop uploading. It does not wait for the cluster's first backup, which
-    /// [`BucketHealth::backups`](crate::BucketHealth) shows.
+    /// [`BucketHealth::backups`](crate::unstable::BucketHealth) shows.
     ///
     /// Fails for good if no node has a bucket. Without `force` it also does so if the old cluster
     /// has written a backup since the restore, or if the bucket lacks the cluster's backups. The
@@ -18,9 +18,9 @@ impl Admin {
     ///
     /// ```
     /// # seamlog::example::run(async |client, topic| {
-    /// use seamlog::{BucketHealth, BucketMode, BucketNode, BucketObject, BucketUse};
-    /// use seamlog::{KeptBackup, TopicBucket};
-    /// let admin = client.admin();
+    /// use seamlog::unstable::{BucketHealth, BucketMode, BucketNode, BucketObject, BucketUse};
+    /// use seamlog::unstable::{KeptBackup, TopicBucket};
+    /// let admin = client.operator();
     /// let bucket: Option<BucketHealth> = admin.health().await?.bucket;
     /// if let Some(bucket) = bucket {
     ///     if bucket.read_only.is_some() {
@@ -45,13 +45,13 @@ impl Admin {
     }
 
     /// Makes the nodes list the bucket and compare it with the metadata, and with `read` also read
-    /// every byte. It returns at once: [`BucketHealth::verification`](crate::BucketHealth) shows
+    /// every byte. It returns at once: `BucketHealth::verification` shows
     /// the progress, until metad's leader changes. Fails if no node has a bucket.
     ///
     /// ```
     /// # seamlog::example::run(async |client, _| {
-    /// use seamlog::{OrphanObjects, Verification};
-    /// let admin = client.admin();
+    /// use seamlog::unstable::{OrphanObjects, Verification};
+    /// let admin = client.operator();
     /// if let Some(bucket) = admin.health().await?.bucket {
     ///     let (last, orphans): (Option<Verification>, OrphanObjects) =
     ///         (bucket.verification, bucket.orphans);
@@ -67,7 +67,7 @@ impl Admin {
             .await
     }
 
-    /// Gives up the [`OrphanObjects`](crate::OrphanObjects), which may be the only copy of their
+    /// Gives up the `OrphanObjects`, which may be the only copy of their
     /// records. The garbage collector deletes them after `bucket.keep_ms`. Fails while the cluster
     /// only reads the bucket. [`Self::verify_bucket`] has an example.
     pub async fn delete_orphan_objects(&self) -> Result<(), Error> {

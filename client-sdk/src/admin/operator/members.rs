@@ -1,11 +1,11 @@
 //! Lists, adds and removes the members of metad, and finishes upgrades.
 
-use super::Admin;
+use super::Operator;
 use crate::error::Error;
 use seamlog_wire::admin::request;
 use seamlog_wire::members::{MemberAddr, MemberInfo};
 
-impl Admin {
+impl Operator {
     /// Returns metad's members as its leader sees them, sorted by name. The list is empty if the
     /// log is in etcd, where members do not know of each other.
     pub async fn list_members(&self) -> Result<Vec<MemberInfo>, Error> {
@@ -13,7 +13,7 @@ impl Admin {
     }
 
     /// Returns the cluster's time in Unix milliseconds, or `None` while fewer than three nodes have
-    /// reported their clocks. Unlike [`Admin::status`], it needs no ACL.
+    /// reported their clocks. Unlike [`Operator::status`], it needs no ACL.
     pub async fn cluster_time(&self) -> Result<Option<u64>, Error> {
         self.read("ask for the time", request::ClusterTime).await
     }
@@ -24,14 +24,14 @@ impl Admin {
     ///
     /// ```
     /// # seamlog::example::run(async |client, _| {
-    /// use seamlog::{MemberInfo, MemberState, Status};
-    /// client.admin().add_member("metad-9", "127.0.0.1:7109").await?;
-    /// let Status { leader, .. } = client.admin().status().await?;
-    /// for MemberInfo { name, state, .. } in client.admin().list_members().await? {
+    /// use seamlog::unstable::{MemberInfo, MemberState, Status};
+    /// client.operator().add_member("metad-9", "127.0.0.1:7109").await?;
+    /// let Status { leader, .. } = client.operator().status().await?;
+    /// for MemberInfo { name, state, .. } in client.operator().list_members().await? {
     ///     println!("{name}: {}, healthy: {}", state.as_str(), state.is_healthy());
     ///     assert_eq!(state == MemberState::Leader, name == leader);
     /// }
-    /// client.admin().remove_member("metad-9").await?;
+    /// client.operator().remove_member("metad-9").await?;
     /// # Ok(()) });
     /// ```
     pub async fn add_member(&self, name: &str, addr: &str) -> Result<(), Error> {
@@ -59,8 +59,8 @@ impl Admin {
     ///
     /// ```
     /// # seamlog::example::run(async |client, _| {
-    /// let level = client.admin().finish_upgrade().await?;
-    /// assert_eq!(client.admin().status().await?.format_level, level);
+    /// let level = client.operator().finish_upgrade().await?;
+    /// assert_eq!(client.operator().status().await?.format_level, level);
     /// # Ok(()) });
     /// ```
     pub async fn finish_upgrade(&self) -> Result<u32, Error> {

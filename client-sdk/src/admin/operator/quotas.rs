@@ -1,11 +1,11 @@
 //! Lists and sets the quotas of principals.
 
-use super::Admin;
+use super::Operator;
 use crate::error::Error;
 use seamlog_wire::admin::request;
 use seamlog_wire::policy::{PolicyChange, PolicyChanged, Quota};
 
-impl Admin {
+impl Operator {
     /// Returns each principal that has a quota, with that quota. The quota of `User:*` is the
     /// default for each limit that a principal's own quota lacks. Needs Describe on the cluster.
     pub async fn list_quotas(&self) -> Result<Vec<(String, Quota)>, Error> {

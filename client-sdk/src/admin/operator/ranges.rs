@@ -1,19 +1,14 @@
 //! Adds ranges to a topic, compacts it, and deletes the oldest records of a range.
 
-use super::{Admin, TopicInfo};
+use super::{Operator, TopicInfo};
 use crate::error::{Error, require_range};
 use crate::query::{RangeQuery, find_topic};
 use seamlog_wire::admin::request;
 use seamlog_wire::topic::validate_user_name;
 use seamlog_wire::{ErrorCode, Offset, WireError};
 
-impl Admin {
-    /// Adds ranges until the topic has `total`, at most 1,024, and returns the topic. Fails if it
-    /// has more already. Running producers and consumers find the new ranges within about ten
-    /// seconds.
-    ///
-    /// Most keys then belong to another range, so a reader may get a key's new records before its
-    /// old ones. Compaction works within one range, so a moved key keeps its last old record.
+impl Operator {
+    /// Like [`crate::Admin::add_ranges`].
     pub async fn add_ranges(&self, name: &str, total: u32) -> Result<TopicInfo, Error> {
         validate_user_name(name)?;
         let what = format!("add ranges to topic {name:?}");
@@ -24,7 +19,7 @@ impl Admin {
     /// Asks for the compaction of each range up to its current end, except for the segments that
     /// the topic's minimum compaction lag protects. Fails if compaction is off for the topic.
     ///
-    /// It returns at once. A range is done when its [`CompactionInfo`](crate::CompactionInfo) no
+    /// It returns at once. A range is done when its `CompactionInfo` no
     /// longer says `is_requested`.
     pub async fn compact_topic(&self, name: &str) -> Result<(), Error> {
         let what = format!("compact topic {name:?}");
@@ -32,10 +27,7 @@ impl Admin {
         self.change(&what, request::CompactTopic { name }).await
     }
 
-    /// Deletes the records below the offset `before` in the range with this index, and returns the
-    /// new log start. Whole segments leave the disks at once, except the newest sealed one. The
-    /// other records leave within about the topic's `max_compaction_lag_ms`.
-    /// Fails with `OffsetOutOfRange` if `before` lies beyond the range's high watermark.
+    /// Like [`crate::Admin::delete_records`].
     pub async fn delete_records(
         &self,
         name: &str,

@@ -1,29 +1,29 @@
 //! Asks about the copies of segments, and takes nodes out of the cluster without losing any.
 
-use super::Admin;
+use super::Operator;
 use crate::error::Error;
 use seamlog_wire::NodeId;
 use seamlog_wire::admin::request;
 use seamlog_wire::health::{CheckFor, ClusterHealth, NodeCheck};
 
-impl Admin {
+impl Operator {
     /// Returns how many segments lack copies and why, the affected ranges, all nodes, and how much
     /// is left to copy. It does not list individual segments.
     ///
     /// ```
     /// # seamlog::example::run(async |client, _| {
-    /// use seamlog::{ClusterHealth, CopyHealth, HealthState, RangeHealth};
-    /// let ClusterHealth { copies, ranges, waits, .. } = client.admin().health().await?;
+    /// use seamlog::unstable::{ClusterHealth, CopyHealth, HealthState, RangeHealth};
+    /// let ClusterHealth { copies, ranges, waits, .. } = client.operator().health().await?;
     /// if let CopyHealth { state: HealthState::Healing, bytes_left, .. } = copies {
     ///     println!("{bytes_left} bytes are left to copy");
     /// }
-    /// for seamlog::Wait { why, .. } in waits {
+    /// for seamlog::unstable::Wait { why, .. } in waits {
     ///     println!("{why}");
     /// }
     /// for RangeHealth { range, missing, .. } in ranges {
     ///     println!("range {range} lacks copies on {missing:?}");
     /// }
-    /// client.admin().acknowledge_losses().await?;
+    /// client.operator().acknowledge_losses().await?;
     /// # Ok(()) });
     /// ```
     pub async fn health(&self) -> Result<ClusterHealth, Error> {
@@ -36,13 +36,14 @@ impl Admin {
     ///
     /// ```
     /// # seamlog::example::run(async |client, _| {
-    /// use seamlog::{CheckAnswer, CheckFor, NodeCheck};
-    /// let NodeCheck { answer, reasons, .. } = client.admin().check_node(1, CheckFor::Wipe).await?;
+    /// use seamlog::unstable::{CheckAnswer, CheckFor, NodeCheck};
+    /// let operator = client.operator();
+    /// let NodeCheck { answer, reasons, .. } = operator.check_node(1, CheckFor::Wipe).await?;
     /// println!("{answer:?}: {reasons:?}");
-    /// if client.admin().reserve_node(1, CheckFor::Stop).await?.answer == CheckAnswer::Yes {
+    /// if operator.reserve_node(1, CheckFor::Stop).await?.answer == CheckAnswer::Yes {
     ///     println!("segd-1 may be stopped now");
     /// }
-    /// client.admin().release_node(1).await?;
+    /// operator.release_node(1).await?;
     /// # Ok(()) });
     /// ```
     pub async fn check_node(&self, node: u32, purpose: CheckFor) -> Result<NodeCheck, Error> {
@@ -71,8 +72,8 @@ impl Admin {
     ///
     /// ```
     /// # seamlog::example::run(async |client, _| {
-    /// let nodes = client.admin().list_nodes().await?;
-    /// let check = client.admin().check_zone(&nodes[0].zone).await?;
+    /// let nodes = client.operator().list_nodes().await?;
+    /// let check = client.operator().check_zone(&nodes[0].zone).await?;
     /// println!("{:?}: {:?}", check.answer, check.reasons);
     /// # Ok(()) });
     /// ```
@@ -108,9 +109,9 @@ impl Admin {
     ///
     /// ```
     /// # seamlog::example::run(async |client, _| {
-    /// client.admin().drain_node(4, true).await?;
-    /// client.admin().remove_node(4).await?;
-    /// let nodes = client.admin().list_nodes().await?;
+    /// client.operator().drain_node(4, true).await?;
+    /// client.operator().remove_node(4).await?;
+    /// let nodes = client.operator().list_nodes().await?;
     /// assert!(nodes.iter().all(|node| node.id != 4 || node.leaving));
     /// # Ok(()) });
     /// ```
