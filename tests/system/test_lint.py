@@ -6,16 +6,15 @@ import re
 
 import pytest
 
+from .support import sdk_api, sdk_package
 from .support.cargo import FULL, NAMED_TESTS, SIM, SIM_FULL, cargo, check
-from .support.paths import ROOT
+from .support.paths import ROOT, TARGET
 from .support.processes import run
 
 pytestmark = [pytest.mark.short, pytest.mark.reads(".")]
 # Cargo runs one build at a time, so a second worker would only wait.
 compiles = pytest.mark.xdist_group("cargo")
 
-SDK_CRATES = ["seamlog-wire", "seamlog-group", "seamlog-grpc", "seamlog-work",
-              "seamlog-transport", "seamlog-sdk-core", "seamlog"]
 # The features of the last three change the services, so each needs a run of its own.
 CLIPPY = {
     "workspace": "--workspace --all-targets",
@@ -94,11 +93,26 @@ def test_the_generated_code_is_current():
     assert "ok. 1 passed" in cargo("test -p codegen --tests")
 
 
+def test_source_only_the_sdk_and_what_it_needs_can_be_published():
+    crates = sdk_package.publishable()
+    assert set(crates) == sdk_package.needed()
+    for name, crate in crates.items():
+        assert re.fullmatch(r"seamlog(-.+)?", name)
+        assert all(crate[key] for key in ("description", "license", "readme", "keywords")), name
+
+
 @compiles
-def test_the_sdk_can_be_packaged():
-    crates = " ".join(f"--package={it}" for it in SDK_CRATES)
-    output = cargo(f"package --allow-dirty {'' if FULL else '--no-verify'} {crates}")
-    assert not re.findall(r"(?m)^warning(?!.*spurious network).*", output)
+def test_a_crate_outside_builds_the_examples_from_the_packages(tmp_path):
+    manifest = sdk_package.application(tmp_path)
+    check("cargo", "build" if FULL else "check", "--manifest-path", manifest, "--target-dir",
+          TARGET, "--config", "profile.dev.debug=false")
+
+
+@compiles
+def test_the_stable_api_has_no_internal_type_and_can_grow():
+    api = sdk_api.Api(sdk_api.document())
+    assert api.leaks() == [], "give the SDK a type of its own, or move the item to `unstable`"
+    assert api.exhaustive == sdk_api.FROZEN, "mark a new type as non_exhaustive"
 
 
 @compiles

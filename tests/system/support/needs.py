@@ -25,6 +25,8 @@ COMMANDS = {
     "ip": "need ip iproute2",
     "jq": "need jq jq",
     "kcat": "need kcat kcat",
+    "mingw": "need x86_64-w64-mingw32-gcc gcc-mingw-w64-x86-64-win32"
+             " && rustup target add x86_64-pc-windows-gnu",
     "minio": "need_from_conda minio minio-server",
     "nft": "need nft nftables",
     "openssl": "need openssl openssl",
