@@ -17,7 +17,7 @@ use seamlog_wire::topic::{is_internal, validate_user_name};
 /// `request_timeout_ms`. Calls that name a missing topic fail with `UnknownTopic`.
 ///
 /// ```
-/// # seamlog::example::run(async |client, _| {
+/// # seamlog::example::run(async |client, topic| {
 /// use seamlog::{Admin, Offset, TopicInfo, TopicOptions};
 /// let admin: Admin = client.admin();
 /// let created = admin.create_topic("views", TopicOptions::new().ranges(2)).await?;
@@ -30,7 +30,9 @@ use seamlog_wire::topic::{is_internal, validate_user_name};
 /// assert_eq!(admin.delete_records("views", 0, Offset(0)).await?, Offset(0));
 ///
 /// admin.delete_topic("views").await?;
-/// assert!(admin.list_topics().await?.iter().all(|topic| topic.name != "views"));
+/// # client.consumer(topic).group(topic).build().await?.close().await?;
+/// let names = Vec::from_iter(admin.list_topics().await?.into_iter().map(|it| it.name));
+/// assert!(names.iter().all(|name| name != "views" && !name.starts_with("seam.")));
 /// # Ok(()) });
 /// ```
 #[derive(Clone, Debug)]

@@ -99,6 +99,7 @@ impl fmt::Debug for GroupRecord {
 ///         GroupEvent::Record(record) => record.ack(),
 ///         GroupEvent::Revoking { range } => println!("finish the records of range {range}"),
 ///         GroupEvent::Revoked { range } => println!("forget range {range}"),
+///         _ => {}
 ///     }
 /// }
 /// # Ok(()) });

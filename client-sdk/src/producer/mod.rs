@@ -50,7 +50,7 @@ use tokio::task::JoinHandle;
 /// let producer = client.producer(topic).build().await?;
 /// let record = Record::new("d").key("user-7").header("source", "web").timestamp_ms(1_000);
 /// let handle: SendHandle = producer.send(record).await?;
-/// assert_eq!(handle.await?, Ack { range: 0, offset: Offset(3) });
+/// assert!(matches!(handle.await?, Ack { range: 0, offset: Offset(3), .. }));
 ///
 /// producer.submit(Record::new("e"));
 /// producer.send_to(0, Record::new("f")).await?;
