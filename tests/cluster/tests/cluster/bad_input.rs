@@ -4,7 +4,8 @@ use crate::rig::raw::{RawClient, definite_code, next_message, stream_error};
 use crate::rig::{Cluster, Load, SMALL, TOPIC, Topic, until};
 use bytes::Bytes;
 use seamlog::unstable::TopicConfig;
-use seamlog::{ConsumeError, ErrorCode, Offset, ReadFrom, Record};
+use seamlog::{ConsumeError, Offset, ReadFrom, Record};
+use seamlog_wire::ErrorCode;
 use seamlog_wire::batch::{BatchBuilder, BatchLimits, Compression};
 use seamlog_wire::frame::{Frame, HEADER_LEN, MAX_PAYLOAD_BYTES};
 use seamlog_wire::msg::{FromRouter, TailFrom, ToRouter};
@@ -132,11 +133,15 @@ async fn through_the_sdk(topic: &Topic) {
     }
     let unknown = topic.client.producer("absent").build().await;
     let unknown = unknown.expect_err("refused");
-    assert_eq!(unknown.code(), Some(ErrorCode::UnknownTopic), "{unknown}");
+    assert_eq!(
+        unknown.code(),
+        Some(seamlog::ErrorCode::UnknownTopic),
+        "{unknown}"
+    );
     let producer = topic.producer().await;
     let large = Record::new(vec![0; 2 << 20]);
     let error = producer.send(large).await.expect_err("refused");
-    assert_eq!(error.code, ErrorCode::BatchTooLarge);
+    assert_eq!(error.code, seamlog::ErrorCode::BatchTooLarge);
     assert!(error.is_definite() && !error.retryable, "{error}");
 }
 
