@@ -41,7 +41,7 @@ use tokio::task::JoinHandle;
 /// Writes records to a topic. Clones are cheap and share the buffer and the streams. The producer
 /// is always idempotent: its own retries never write a record twice.
 ///
-/// Once its topic is deleted, each record fails with [`ErrorCode::TopicDeleted`]. A new topic of
+/// Once its topic is deleted, each record fails with `TopicDeleted`. A new topic of
 /// the same name needs a new producer.
 ///
 /// ```
@@ -50,7 +50,7 @@ use tokio::task::JoinHandle;
 /// let producer = client.producer(topic).build().await?;
 /// let record = Record::new("d").key("user-7").header("source", "web").timestamp_ms(1_000);
 /// let handle: SendHandle = producer.send(record).await?;
-/// assert_eq!(handle.await?, Ack { range: 0, offset: Offset(3) });
+/// assert!(matches!(handle.await?, Ack { range: 0, offset: Offset(3), .. }));
 ///
 /// producer.submit(Record::new("e"));
 /// producer.send_to(0, Record::new("f")).await?;
