@@ -11,6 +11,8 @@
 mod assignor;
 mod change;
 mod ownership;
+#[cfg(test)]
+mod tests;
 
 pub use change::{Change, Claim, Targets};
 pub use ownership::{Holdings, Ownership, RangeKey, TopicOwnership};
