@@ -21,7 +21,7 @@ const RECORDS_PER_TRANSACTION: usize = 100;
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
-    let client = Client::connect(ClientConfig::load(file)?)?;
+    let client = Client::connect(ClientConfig::load(file)?).await?;
     match client
         .admin()
         .create_topic(OUTPUT, TopicOptions::default())

@@ -16,7 +16,7 @@ const GROUP: &str = "example-billing";
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
-    let client = Client::connect(ClientConfig::load(file)?)?;
+    let client = Client::connect(ClientConfig::load(file)?).await?;
     let mut member = client.consumer(TOPIC).group(GROUP).build().await?;
 
     // A record counts as processed when we ask for the next one, and the member then commits it in

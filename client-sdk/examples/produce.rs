@@ -14,7 +14,7 @@ const TOPIC: &str = "example-orders";
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
-    let client = Client::connect(ClientConfig::load(file)?)?;
+    let client = Client::connect(ClientConfig::load(file)?).await?;
     let options = TopicOptions {
         ranges: Some(2),
         ..TopicOptions::default()

@@ -4,7 +4,7 @@ use crate::admin::Admin;
 use crate::config::ClientConfig;
 use crate::connection::RouterConnector;
 use crate::consumer::ConsumerBuilder;
-use crate::error::Error;
+use crate::error::{Error, require};
 use crate::group::Groups;
 use crate::linger::LingerTimer;
 use crate::metrics::{ClientMetrics, Counters};
@@ -20,6 +20,7 @@ use seamlog_wire::{ErrorCode, Offset, WireError};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::Handle;
 
 /// The state that all clones of a [`Client`] share.
 pub(crate) struct ClientShared {
@@ -39,15 +40,14 @@ pub(crate) struct ClientShared {
     pub for_members: parking_lot::Mutex<std::collections::BTreeMap<u64, Client>>,
 }
 
-/// A handle to a cluster. Cheap to clone. It connects on first use and reconnects after failures.
-/// It stays with the cluster that it reaches first, and refuses the services of any other.
+/// A handle to a cluster. Cheap to clone. It reconnects after failures. It stays with the cluster
+/// that it reaches first, and refuses the services of any other.
 ///
 /// ```
 /// # seamlog::example::run(async |_, topic| {
 /// # let path = std::env::var("SEAM_EXAMPLES")?;
 /// use seamlog::{Client, ClientConfig, Offset, Offsets, Record};
-/// let client = Client::connect(ClientConfig::load(path)?)?;
-/// client.connect_router().await?;
+/// let client = Client::connect(ClientConfig::load(path)?).await?;
 /// client.admin().create_topic_if_missing(topic, seamlog::TopicOptions::default()).await?;
 /// let producer = client.producer(topic).build().await?;
 /// producer.submit(Record::new("d")).await?;
@@ -56,7 +56,7 @@ pub(crate) struct ClientShared {
 /// assert_eq!((earliest.until(latest), earliest.plus(4)), (4, Offset(4)));
 /// let mut consumer = client.consumer(topic).build().await?;
 /// assert_eq!(consumer.next().await.unwrap()?.offset, earliest);
-/// assert_eq!((client.metrics().records_acked, client.tails_stuck_total()), (1, 0));
+/// assert_eq!(client.metrics().records_acked, 1);
 /// println!("{:?}", client.groups().list().await?);
 /// # Ok(()) });
 /// ```
@@ -83,16 +83,38 @@ pub struct Offsets {
 }
 
 impl Client {
-    /// Checks the settings and loads the certificates, but opens no connection yet. The client
-    /// reloads the certificate files within seconds when they change. Call it inside a tokio
-    /// runtime.
-    pub fn connect(config: ClientConfig) -> Result<Client, Error> {
-        Client::connect_in(KnownCluster::default(), config)
+    /// Creates a client as [`Client::new`] does, and connects it to a router. If the settings name
+    /// only metad's members, it asks one of those.
+    ///
+    /// # Errors
+    /// Those of [`Client::new`] and [`Client::connect_router`].
+    pub async fn connect(config: ClientConfig) -> Result<Client, Error> {
+        let client = Client::new(config)?;
+        if let Some(routers) = &client.inner.connector {
+            let connected = routers.connect(client.request_timeout()).await;
+            connected
+                .map_err(with_remedy)
+                .map_err(Error::during("connect to a router"))?;
+        } else {
+            client.admin().cluster_time().await?;
+        }
+        Ok(client)
     }
 
-    /// Like [`Client::connect`], for a client that shares its `cluster` with another one.
-    pub(crate) fn connect_in(cluster: KnownCluster, config: ClientConfig) -> Result<Client, Error> {
+    /// Creates a client that connects on first use, for a program that must start while the cluster
+    /// is down. The client reloads its certificate files within seconds when they change.
+    ///
+    /// # Errors
+    /// Fails if a setting is invalid, the certificates do not load, or no tokio runtime is running.
+    pub fn new(config: ClientConfig) -> Result<Client, Error> {
+        Client::new_in(KnownCluster::default(), config)
+    }
+
+    /// Like [`Client::new`], for a client that shares its `cluster` with another one.
+    pub(crate) fn new_in(cluster: KnownCluster, config: ClientConfig) -> Result<Client, Error> {
         config.validate()?;
+        let remedy = "create the client inside a tokio runtime";
+        require(Handle::try_current().is_ok(), remedy)?;
         let tls = TlsMaterial::load(&config.tls)?;
         // Reloaded certificates apply to new connections. The task ends when `tls` is no longer
         // used.
@@ -127,6 +149,7 @@ impl Client {
         Ok(Client { inner })
     }
 
+    /// Returns the settings with which the client was created.
     pub fn config(&self) -> &ClientConfig {
         &self.inner.config
     }
@@ -135,11 +158,6 @@ impl Client {
     /// service has named it.
     pub fn cluster_id(&self) -> Option<String> {
         self.inner.cluster.id().map(|id| id.to_string())
-    }
-
-    /// Returns `tails_stuck` of [`Client::metrics`]. A value above 0 points to a faulty router.
-    pub fn tails_stuck_total(&self) -> u64 {
-        self.metrics().tails_stuck
     }
 
     /// Returns the handle that manages topics and nodes.
@@ -174,9 +192,12 @@ impl Client {
         ConsumerBuilder::new(self.clone(), topic.into())
     }
 
-    /// Opens the router connection that producers and queries use, unless it is open. Call it to
-    /// find wrong settings early. Tries each router once, within `request_timeout_ms` in total. The
-    /// error names the routers.
+    /// Opens the router connection that producers and queries use, unless it is open. Tries each
+    /// router once, within `request_timeout_ms` in total. A readiness probe can call it.
+    ///
+    /// # Errors
+    /// `NotAuthorized` if the client and the routers do not accept each other's certificates, and
+    /// otherwise `Unavailable` or `DeadlineExceeded`. The error names the routers.
     pub async fn connect_router(&self) -> Result<(), Error> {
         let connected = async { self.connector()?.connect(self.request_timeout()).await };
         connected
@@ -184,9 +205,11 @@ impl Client {
             .map_err(Error::during("connect to a router"))
     }
 
-    /// Asks a router for the ends of the range with index `range`. Fails with `UnknownTopic` or
-    /// `UnknownRange` after retrying for 2 s, or with `Unavailable` or `DeadlineExceeded` after
-    /// `request_timeout_ms`.
+    /// Asks a router for the ends of the range with index `range`.
+    ///
+    /// # Errors
+    /// `UnknownTopic` or `UnknownRange` after retrying for 2 s, or `Unavailable` or
+    /// `DeadlineExceeded` after `request_timeout_ms`.
     pub async fn offsets(&self, topic: &str, range: u32) -> Result<Offsets, Error> {
         let query = RangeQuery::new(topic, None, range, self.request_timeout());
         let found = async { Ok(query.run(self.connector()?).await?.1) }.await;
@@ -208,4 +231,14 @@ impl Client {
     pub(crate) fn request_timeout(&self) -> Duration {
         Duration::from_millis(self.inner.config.request_timeout_ms)
     }
+}
+
+/// Adds what to check after a first connection has failed.
+fn with_remedy(mut error: WireError) -> WireError {
+    error.detail += if error.code == ErrorCode::NotAuthorized {
+        "; check that the CA is this cluster's, and that it has signed the client's certificate"
+    } else {
+        "; check that the cluster runs, that these are its routers, and that UDP reaches them"
+    };
+    error
 }

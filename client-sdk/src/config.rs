@@ -130,8 +130,7 @@ impl ClientConfig {
     /// let any_router = Peer { name: "router".into(), addr };
     /// let mut config = ClientConfig::new(vec![any_router], metad, TlsPaths::new(ca, cert, key));
     /// config.quic = QuicConfig { keep_alive_ms: 200, ..config.quic };
-    /// let client = Client::connect(config)?;
-    /// client.connect_router().await?;
+    /// let client = Client::connect(config).await?;
     /// assert_eq!(client.config().quic.keep_alive_ms, 200);
     /// # Ok(()) });
     /// ```

@@ -28,7 +28,7 @@ fn block_on(steps: futures::future::LocalBoxFuture<'_, Outcome>) {
 async fn prepare() -> Result<(Client, String), Box<dyn std::error::Error>> {
     let path =
         std::env::var_os("SEAM_EXAMPLES").ok_or("set SEAM_EXAMPLES, as deploy/verify does")?;
-    let client = Client::connect(ClientConfig::load(path)?)?;
+    let client = Client::new(ClientConfig::load(path)?)?;
     let topic = format!("example-{:x}", rand::random::<u64>());
     client
         .admin()

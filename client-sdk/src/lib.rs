@@ -1,9 +1,9 @@
 //! The Rust client of Seamlog, a distributed log.
 //!
 //! Start with a [`Client`]: [`Client::producer`] writes, [`Client::consumer`] reads, and
-//! [`Client::admin`] manages topics and inspects the cluster. The client connects on demand and
-//! reconnects after failures. Its errors ([`SendError`], [`ConsumeError`], [`Error`]) name the
-//! cause and say whether a write may have taken effect.
+//! [`Client::admin`] manages topics and inspects the cluster. The client reconnects after
+//! failures. Its errors ([`SendError`], [`ConsumeError`], [`Error`]) name the cause and say whether
+//! a write may have taken effect.
 //!
 //! In the examples, `client` is a [`Client`], and `topic` names a topic whose only range holds the
 //! values `a`, `b` and `c`. The crate's folder `examples` has four whole programs.

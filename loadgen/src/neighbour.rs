@@ -80,7 +80,7 @@ impl Neighbour {
         compression: Compression,
         stopped: oneshot::Receiver<()>,
     ) -> Result<f64> {
-        let client = Client::connect(self.config.clone())?;
+        let client = Client::new(self.config.clone())?;
         let builder = client.producer(&self.topic).compression(compression);
         let producer = builder.max_buffer_bytes(8 << 20).build().await?;
         let began = Instant::now();

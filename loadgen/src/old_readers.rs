@@ -38,7 +38,7 @@ impl OldReaders {
         if self.count == 0 {
             return Ok(0.0);
         }
-        let client = seamlog::Client::connect(self.lab.client_config()?)?;
+        let client = seamlog::Client::new(self.lab.client_config()?)?;
         let target = ClusterTarget::new(client, self.producer);
         let began = Instant::now();
         let mut bytes = vec![0_u64; self.count as usize];

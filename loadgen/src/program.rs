@@ -276,7 +276,7 @@ impl Connection {
         seam_lab::enter_network(&config)?;
         let dev = config.dev.clone();
         let (dir, rtt_file) = dev.map_or((None, None), |dev| (dev.dir, dev.metad_rtt_file));
-        let client = seamlog::Client::connect(config)?;
+        let client = seamlog::Client::new(config)?;
         Tier::Router.reach(&client, args.wait).await?;
         Ok(Connection {
             target: ClusterTarget::new(client, args.producer),

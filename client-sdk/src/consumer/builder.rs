@@ -23,7 +23,7 @@ pub enum ReadFrom {
     /// The first record that reached the cluster at this time or later, in milliseconds since the
     /// Unix epoch. Records of about a second before may come too. The timestamps that producers
     /// gave to their records do not count.
-    Timestamp(i64),
+    ArrivalTime(i64),
     /// The first record whose own timestamp is at least this, or the end if there is none. Later
     /// records may have older timestamps. This is the search of Kafka's `offsetsForTimes`.
     RecordTime(i64),

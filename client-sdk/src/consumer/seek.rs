@@ -55,7 +55,7 @@ async fn ask(source: &TopicSource, range: u32, from: ReadFrom) -> Result<Offset,
             let (_, ends) = ends.await?;
             return Ok(last(ends.earliest..source.end_of(ends), count));
         }
-        ReadFrom::Timestamp(target_ms) => (TimeKind::Arrival, target_ms),
+        ReadFrom::ArrivalTime(target_ms) => (TimeKind::Arrival, target_ms),
         ReadFrom::RecordTime(target_ms) => (TimeKind::Record, target_ms),
     };
     let request = ToRouter::FindTime {

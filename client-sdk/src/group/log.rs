@@ -91,7 +91,7 @@ impl<'c> GroupLog<'c> {
         unix_ms: i64,
     ) -> Result<Group, GroupAdminError> {
         let (mut log, offsets) = Self::open(client, group).await?;
-        let end = resolve(&log.reader.reader.source, 0, ReadFrom::Timestamp(unix_ms)).await;
+        let end = resolve(&log.reader.reader.source, 0, ReadFrom::ArrivalTime(unix_ms)).await;
         let end = end.map_err(Error::during(format!("search the log of group {group:?}")))?;
         if end == Offset(0) {
             return Ok(Group::default());

@@ -30,6 +30,6 @@ pub fn client_for(client: &Client, default_ping_ms: u64) -> Result<Client, Error
     let _entered = RUNTIME.enter();
     Ok(clients
         .entry(ping_ms)
-        .or_insert(Client::connect_in(cluster, config)?)
+        .or_insert(Client::new_in(cluster, config)?)
         .clone())
 }

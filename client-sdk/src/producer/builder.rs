@@ -111,8 +111,8 @@ impl ProducerBuilder {
     }
 
     /// Sets how many bytes of records may wait for their outcome, over all ranges: above 0, default
-    /// 64 MiB. At the limit `send` waits, and `submit` and `send_due` fail. An empty buffer also
-    /// takes one record that exceeds the limit.
+    /// 64 MiB. At the limit `send` waits, and `submit` and `submit_with_token` fail. An empty
+    /// buffer also takes one record that exceeds the limit.
     pub fn max_buffer_bytes(mut self, bytes: usize) -> Self {
         self.max_buffer_bytes = bytes.min(tokio::sync::Semaphore::MAX_PERMITS);
         self
@@ -164,9 +164,9 @@ impl ProducerBuilder {
         self
     }
 
-    /// Sets the callback for the outcomes of [`Producer::send_due`]. It runs on the task of the
-    /// record's range and must not block. If it panics or the runtime shuts down, the producer
-    /// closes that range and reports no more of the range's outcomes.
+    /// Sets the callback for the outcomes of [`Producer::submit_with_token`]. It runs on the task
+    /// of the record's range and must not block. If it panics or the runtime shuts down, the
+    /// producer closes that range and reports no more of the range's outcomes.
     ///
     /// ```
     /// # seamlog::example::run(async |client, topic| {
@@ -174,7 +174,7 @@ impl ProducerBuilder {
     /// let (sender, outcomes) = std::sync::mpsc::channel();
     /// let report = move |outcome: Completion| drop(sender.send(outcome));
     /// let producer: Producer = client.producer(topic).on_complete(report).build().await?;
-    /// producer.send_due(Record::new("d"), std::time::Instant::now(), 7)?;
+    /// producer.submit_with_token(Record::new("d"), std::time::Instant::now(), 7)?;
     /// producer.close().await?;
     /// assert_eq!(outcomes.try_recv()?.token, 7);
     /// # Ok(()) });
@@ -191,8 +191,11 @@ impl ProducerBuilder {
     }
 
     /// Looks up the number of ranges and starts the producer, which opens its streams to a router
-    /// in the background. Fails if a setting is invalid, the client lists no router, or the topic
-    /// is internal (`seam.*`) or cannot be looked up.
+    /// in the background.
+    ///
+    /// # Errors
+    /// Fails if a setting is invalid, the client lists no router, or the topic is internal
+    /// (`seam.*`) or cannot be looked up.
     pub async fn build(self) -> Result<Producer, Error> {
         validate_user_name(&self.topic)?;
         self.build_internal().await

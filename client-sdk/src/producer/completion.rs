@@ -9,13 +9,13 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 use tokio::sync::oneshot;
 
-/// The outcome of a record that was sent with [`send_due`](crate::Producer::send_due).
+/// The outcome of a record from [`crate::Producer::submit_with_token`].
 #[derive(Clone, Debug)]
 pub struct Completion {
-    /// The caller's id for the record, as passed to `send_due`.
+    /// The caller's id for the record, as passed to `submit_with_token`.
     pub token: u64,
-    /// When the caller meant to send the record, as passed to `send_due`. It serves to measure
-    /// latency.
+    /// When the caller meant to send the record, as passed to `submit_with_token`. It serves to
+    /// measure latency.
     pub due: Instant,
     /// When the producer learned the outcome, before it ran any callback of the batch.
     pub done: Instant,

@@ -221,6 +221,7 @@ impl Producer {
     /// behind earlier callers. Records with the same key are written in the order in which they
     /// were queued.
     ///
+    /// # Errors
     /// Fails if the record is too large, the buffer stays full for the whole deadline, or the
     /// producer is closed.
     pub async fn send(&self, record: Record) -> Result<SendHandle, SendError> {
@@ -228,7 +229,10 @@ impl Producer {
     }
 
     /// Like [`Producer::send`], but writes to the range with index `range`, whatever the key and
-    /// the settings say. Also fails if the topic has no such range.
+    /// the settings say.
+    ///
+    /// # Errors
+    /// Those of `send`, and `UnknownRange`.
     pub async fn send_to(&self, range: u32, record: Record) -> Result<SendHandle, SendError> {
         if range >= self.ranges() {
             let detail = format!(
@@ -267,10 +271,17 @@ impl Producer {
     }
 
     /// Like [`Producer::submit`], but cheaper: the outcome goes to the `on_complete` callback,
-    /// without which the call fails. The producer only passes `due` and `token` on to the callback,
-    /// and does not wait for `due`. After an error the record is not queued and the callback is not
-    /// called.
-    pub fn send_due(&self, record: Record, due: Instant, token: u64) -> Result<(), SendError> {
+    /// together with `due` and `token`. The producer does not wait for `due`.
+    ///
+    /// # Errors
+    /// Fails if the producer has no callback or is closed, the buffer is full, or the record is too
+    /// large. The record is then not queued, and the callback is not called.
+    pub fn submit_with_token(
+        &self,
+        record: Record,
+        due: Instant,
+        token: u64,
+    ) -> Result<(), SendError> {
         if self.shared.settings.on_complete.is_none() {
             let detail = "the producer has no callback; set one with on_complete when building it";
             return Err(SendError::refused(ErrorCode::InvalidArgument, detail));
@@ -281,6 +292,7 @@ impl Producer {
 
     /// Sends the open batches now, and waits until every record queued so far has its outcome.
     ///
+    /// # Errors
     /// Fails if any record's handle or callback has got an error since the last flush of this
     /// clone, whichever clone sent the record. Give each task that flushes a clone of its own, so
     /// that each hears of every failure. Cancel safe.
@@ -292,6 +304,9 @@ impl Producer {
     }
 
     /// Refuses further records, on all clones, and then flushes. The streams end afterwards.
+    ///
+    /// # Errors
+    /// Those of [`Producer::flush`].
     pub async fn close(&self) -> Result<(), FlushError> {
         self.shared.inboxes.close();
         self.flush().await

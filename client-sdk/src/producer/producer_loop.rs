@@ -329,7 +329,7 @@ impl ProducerLoop {
                     })
                 }
                 (OutcomeReceiver::Callback { .. }, None) => {
-                    unreachable!("send_due requires a callback")
+                    unreachable!("submit_with_token requires a callback")
                 }
             }
         }

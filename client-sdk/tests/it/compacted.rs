@@ -12,7 +12,7 @@ async fn compacted() -> (Cluster, Client) {
     fill(&cluster, 0, 250).await;
     fill(&cluster, 250, 500).await;
     cluster.ranges[0].keep_only(|offset| KEPT.contains(&offset));
-    let client = Client::connect(cluster.hasty_config()).unwrap();
+    let client = Client::new(cluster.hasty_config()).unwrap();
     (cluster, client)
 }
 

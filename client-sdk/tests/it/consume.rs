@@ -27,7 +27,7 @@ async fn each_record_comes_once_and_in_order_whatever_breaks() {
         25 | 26 => TailFate::Repeated,
         _ => TailFate::Served,
     });
-    let client = Client::connect(cluster.hasty_config()).unwrap();
+    let client = Client::new(cluster.hasty_config()).unwrap();
     let mut consumer = start_consumer(client.consumer(TOPIC).range(0)).await;
     for n in 0..3_000u32 {
         if n == 1_500 {

@@ -87,10 +87,10 @@ async fn calls_end_in_time_when_a_router_never_answers_the_dial() {
     let mut config = cluster.config();
     config.routers = vec![peer("router-9", silent.local_addr().unwrap())];
     config.connect_timeout_ms = 200;
-    let error = fail(producer(&Client::connect(config.clone()).unwrap()).await).await;
+    let error = fail(producer(&Client::new(config.clone()).unwrap()).await).await;
     assert_failed(&error, DeadlineExceeded, Definite);
     config.request_timeout_ms = REQUEST_TIMEOUT_MS;
-    let client = Client::connect(config).unwrap();
+    let client = Client::new(config).unwrap();
     let error = in_time(client.offsets(TOPIC, 0)).await.unwrap_err();
     assert!(error.is_retryable(), "{error}");
     let error = in_time(client.consumer(TOPIC).build()).await.unwrap_err();

@@ -47,7 +47,7 @@ async fn every_record_is_written_once_and_in_order_whatever_breaks() {
 #[tokio::test(flavor = "multi_thread")]
 async fn routers_may_die_and_come_back() {
     let mut cluster = Cluster::start(1, 2).await;
-    let client = Client::connect(cluster.hasty_config()).unwrap();
+    let client = Client::new(cluster.hasty_config()).unwrap();
     let producer = start_producer(client.producer(TOPIC).linger(Duration::ZERO)).await;
     for n in 0..60u32 {
         match n % 20 {
@@ -167,7 +167,7 @@ async fn a_refused_batch_does_not_hold_up_the_ones_behind_it() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_routers_a_record_fails_at_its_deadline_and_names_them() {
     let mut cluster = Cluster::start(1, 2).await;
-    let client = Client::connect(cluster.hasty_config()).unwrap();
+    let client = Client::new(cluster.hasty_config()).unwrap();
     let producer = start_producer(client.producer(TOPIC).deadline(DEADLINE)).await;
     cluster.kill(0);
     cluster.kill(1);
@@ -261,7 +261,7 @@ async fn a_callback_that_panics_leaves_nobody_waiting() {
     let in_flight = producer.submit(Record::new("a"));
     cluster.wait_for_appends(1).await;
     producer
-        .send_due(Record::new("b"), Instant::now(), 0)
+        .submit_with_token(Record::new("b"), Instant::now(), 0)
         .unwrap();
     let error = in_time(in_flight).await.unwrap_err();
     assert_failed(&error, ErrorCode::Unavailable, Indeterminate);
@@ -280,7 +280,7 @@ async fn a_producer_whose_runtime_has_shut_down_refuses_records() {
     let config = cluster.config();
     let building = tokio::task::spawn_blocking(move || {
         own_runtime().block_on(async {
-            let client = Client::connect(config).unwrap();
+            let client = Client::new(config).unwrap();
             start_producer(client.producer(TOPIC).linger(Duration::from_secs(20))).await
         })
     });

@@ -73,7 +73,7 @@ async fn create(script: Vec<Vec<Reply>>) -> Result<TopicInfo, Error> {
     });
     let paths = ca.issue("client", Role::Client).unwrap();
     let settings = ClientConfig::new(vec![Peer { name, addr }], Vec::new(), paths);
-    let admin = Client::connect(settings).unwrap().admin();
+    let admin = Client::new(settings).unwrap().admin();
     admin.create_topic("new", config(2)).await
 }
 

@@ -70,7 +70,7 @@ async fn a_restart_without_close_reads_at_once_from_the_unfinished_batch() {
     let (cluster, client) = filled(1, 100).await;
     let config = cluster.config();
     let program = async {
-        let mut consumer = join(&Client::connect(config).unwrap()).await;
+        let mut consumer = join(&Client::new(config).unwrap()).await;
         let first = consumer.next_batch(30).await.unwrap().unwrap();
         consumer.next_batch(30).await.unwrap().unwrap();
         first.len() as u64
@@ -88,7 +88,7 @@ async fn a_blocking_handler_makes_progress() {
     let (config, (unblock, blocked)) = (cluster.config(), std::sync::mpsc::channel::<()>());
     let (started, has_started) = tokio::sync::oneshot::channel();
     let program = async move {
-        let member = member(&Client::connect(config).unwrap()).session_timeout(SESSION);
+        let member = member(&Client::new(config).unwrap()).session_timeout(SESSION);
         let mut consumer = member.build().await.unwrap();
         take(&mut consumer).await;
         let record = StreamExt::next(&mut consumer).await.unwrap().unwrap();

@@ -284,7 +284,7 @@ async fn describe_hides_the_offsets_of_a_topic_that_was_recreated() {
 async fn a_member_hears_once_of_a_missing_copy_and_skips_nothing() {
     use seamlog::ConsumeError::{Group, NoCopy};
     let earliest = ReadFrom::Earliest;
-    let by_time = ReadFrom::Timestamp(0);
+    let by_time = ReadFrom::ArrivalTime(0);
     for (from, in_log) in [(earliest, false), (by_time, false), (earliest, true)] {
         let cluster = Cluster::start(1, 1).await;
         let producer = start_producer(cluster.producer()).await;

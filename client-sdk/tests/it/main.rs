@@ -5,6 +5,7 @@
 
 mod admin;
 mod compacted;
+mod connect;
 mod consume;
 mod deadlines;
 mod double;

@@ -83,11 +83,11 @@ async fn outcomes_come_by_callback_with_their_token() {
     let due = Instant::now();
     let sending = {
         let producer = producer.clone();
-        // `send_due` needs no runtime on the calling thread.
+        // `submit_with_token` needs no runtime on the calling thread.
         std::thread::spawn(move || {
             (0..500).for_each(|n| {
                 producer
-                    .send_due(Record::new(number(n)), due, n.into())
+                    .submit_with_token(Record::new(number(n)), due, n.into())
                     .unwrap()
             })
         })
@@ -101,7 +101,10 @@ async fn outcomes_come_by_callback_with_their_token() {
     sending.join().unwrap();
     let silent = start_producer(cluster.client().producer(TOPIC)).await;
     assert_eq!(
-        silent.send_due(Record::new("x"), due, 0).unwrap_err().code,
+        silent
+            .submit_with_token(Record::new("x"), due, 0)
+            .unwrap_err()
+            .code,
         ErrorCode::InvalidArgument
     );
 }

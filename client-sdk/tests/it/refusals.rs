@@ -45,11 +45,11 @@ async fn a_certificate_from_another_ca_is_not_authorized() {
     let mut config = cluster.config();
     config.tls.cert = other.paths("client").cert;
     config.tls.key = other.paths("client").key;
-    assert!(matches!(Client::connect(config), Err(Error::Tls(_))));
+    assert!(matches!(Client::new(config), Err(Error::Tls(_))));
     // If the client also trusts only the other CA, the handshake fails.
     let mut config = cluster.config();
     config.tls = other.paths("client");
-    let client = Client::connect(config).unwrap();
+    let client = Client::new(config).unwrap();
     let error = client.offsets(TOPIC, 0).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::NotAuthorized), "{error}");
     let error = client.consumer(TOPIC).range(0).build().await.unwrap_err();
@@ -79,14 +79,14 @@ async fn one_router_that_rejects_the_certificate_is_skipped() {
     config.routers.push(peer("router-9", addr));
     // Each client starts with a random router.
     for n in 0..8 {
-        let client = Client::connect(config.clone()).unwrap();
+        let client = Client::new(config.clone()).unwrap();
         let producer = start_producer(client.producer(TOPIC).linger(Duration::ZERO)).await;
         assert_eq!(write(&producer, "x").await.unwrap().offset, Offset(n));
         let mut consumer = start_consumer(client.consumer(TOPIC).range(0).follow(false)).await;
         assert_eq!(consumer.next().await.unwrap().unwrap().offset, Offset(0));
     }
     config.routers.retain(|router| router.name == "router-9");
-    let client = Client::connect(config).unwrap();
+    let client = Client::new(config).unwrap();
     let error = client.offsets(TOPIC, 0).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::NotAuthorized), "{error}");
 }
@@ -110,7 +110,7 @@ async fn administration_without_trust_fails_at_once() {
     let refused = "our certificate was refused";
     for (mut config, remedy) in [(distrusting, "check the CA"), (distrusted, refused)] {
         config.request_timeout_ms = 600_000;
-        let admin = Client::connect(config).unwrap().admin();
+        let admin = Client::new(config).unwrap().admin();
         let call = admin.create_topic("new", seamlog::TopicConfig::default());
         let error = in_time(call).await.unwrap_err();
         assert_eq!(error.code(), Some(ErrorCode::NotAuthorized), "{error}");
@@ -137,7 +137,7 @@ async fn an_unreachable_metad_gives_a_definite_error_with_all_addresses() {
     let addrs = listeners.map(|listener| listener.local_addr().unwrap());
     let member = |(id, addr)| peer(&format!("metad-{id}"), addr);
     config.metad = (1..).zip(addrs).map(member).collect();
-    let admin = Client::connect(config).unwrap().admin();
+    let admin = Client::new(config).unwrap().admin();
     let error = admin
         .create_topic("new", seamlog::TopicConfig::default())
         .await
@@ -156,15 +156,15 @@ async fn settings_that_cannot_work_are_refused_at_once() {
     let mut nobody = good.clone();
     nobody.metad.clear();
     nobody.routers.clear();
-    assert!(matches!(Client::connect(nobody), Err(Error::NoPeers(_))));
+    assert!(matches!(Client::new(nobody), Err(Error::NoPeers(_))));
     let mut no_file = good.clone();
     no_file.tls.cert = cluster.dir.path().join("absent.crt");
-    let error = Client::connect(no_file).unwrap_err().to_string();
+    let error = Client::new(no_file).unwrap_err().to_string();
     assert!(error.contains("absent.crt"), "{error}");
     // Admin calls need no router, but a producer does.
     let mut no_router = good;
     no_router.routers.clear();
-    let client = Client::connect(no_router).unwrap();
+    let client = Client::new(no_router).unwrap();
     client.admin().status().await.unwrap();
     let error = client.producer(TOPIC).build().await.unwrap_err();
     assert!(error.to_string().contains("router"), "{error}");
@@ -207,7 +207,7 @@ async fn a_consumer_that_does_not_follow_gives_up_on_a_dead_cluster() {
     write(&producer, "x").await.unwrap();
     let mut config = cluster.hasty_config();
     config.request_timeout_ms = 1_000;
-    let client = Client::connect(config).unwrap();
+    let client = Client::new(config).unwrap();
     let mut bounded = start_consumer(client.consumer(TOPIC).range(0).follow(false)).await;
     let mut following = start_consumer(client.consumer(TOPIC).range(0)).await;
     cluster.kill(0);

@@ -23,7 +23,7 @@ async fn a_seek_goes_by_arrival_whatever_the_producers_clocks_say() {
         (150_000, None),
     ] {
         let builder = client.consumer(TOPIC).range(0).follow(false);
-        let mut consumer = start_consumer(builder.from(ReadFrom::Timestamp(target_ms))).await;
+        let mut consumer = start_consumer(builder.from(ReadFrom::ArrivalTime(target_ms))).await;
         let first = consumer.next().await.map(|record| record.unwrap().offset);
         assert_eq!(first, expected.map(Offset), "{target_ms}");
     }

@@ -38,7 +38,7 @@ impl Sender {
         let count = topics.len() * workload.producers as usize;
         let mut clients = vec![target.client.clone()];
         while clients.len() < count.min(settings.clients) {
-            let client = Client::connect(target.client.config().clone());
+            let client = Client::new(target.client.config().clone());
             clients.push(client.map_err(|error| TargetError(error.to_string()))?);
         }
         let open = |(number, client): (usize, &Client)| {
@@ -87,7 +87,7 @@ impl Sender {
         let token = ((HEADER_BYTES + payload.len()) as u64) << 32 | u64::from(hash);
         self.shared.in_flight.fetch_add(1, Ordering::Relaxed);
         let due = self.shared.clock.at(due_us);
-        let queued = self.producers[index as usize].send_due(record, due, token);
+        let queued = self.producers[index as usize].submit_with_token(record, due, token);
         queued.map_err(|error| TargetError(format!("the producer refuses a record: {error}")))
     }
 }

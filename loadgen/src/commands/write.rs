@@ -61,7 +61,7 @@ struct Load {
 pub async fn run(args: &WriteArgs) -> Result<()> {
     let config = ClientConfig::load(&args.config)?;
     seam_lab::enter_network(&config)?;
-    let clients = (0..args.clients).map(|_| Client::connect(config.clone()));
+    let clients = (0..args.clients).map(|_| Client::new(config.clone()));
     let clients = clients.collect::<Result<Vec<_>, _>>()?;
     let mut turns = clients.iter().cycle();
     let mut ranges = Vec::new();

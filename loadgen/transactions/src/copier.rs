@@ -30,7 +30,7 @@ async fn main() -> Result<()> {
     let mut config = ClientConfig::load(std::env::var_os("SEAM_CONFIG").context("no cluster")?)?;
     config.request_timeout_ms = CALL_TIMEOUT.as_millis() as u64;
     let mut copier = Copier {
-        client: Client::connect(config)?,
+        client: Client::new(config)?,
         input,
         output,
         group,

@@ -55,7 +55,7 @@ async fn order(member: u8, order: HostOrder) {
 /// Carries out `changes` in order. Fails if one of them does not end with all members voting, if a
 /// step outlasts `PATIENCE`, or if a committed topic is gone.
 pub async fn operate(config: ClientConfig, changes: Vec<MemberChange>) -> Result<()> {
-    let admin = Client::connect(config)?.admin();
+    let admin = Client::new(config)?.admin();
     let all_vote = async || {
         let members = admin.list_members().await?;
         ensure!(

@@ -275,7 +275,7 @@ fn settings(plan: &Plan) -> VerifySettings {
 }
 
 async fn load(pki: &Pki, settings: &VerifySettings) -> anyhow::Result<RunReport> {
-    let client = seamlog::Client::connect(pki.client())?;
+    let client = seamlog::Client::new(pki.client())?;
     let producer = ProducerArgs {
         linger: Duration::from_millis(1),
         in_flight: 8,

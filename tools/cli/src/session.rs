@@ -32,7 +32,7 @@ pub fn open(global: &Global) -> Result<Client> {
             .max(REQUEST_MAX.min(wait).as_millis() as u64);
     }
     activity::set("waiting for the cluster to answer");
-    Ok(Client::connect(config)?)
+    Ok(Client::new(config)?)
 }
 
 /// Like [`open`], and waits until a router answers.

@@ -77,12 +77,12 @@ impl Console {
             alone.routers = vec![router.clone()];
             (alone.zone, alone.only_listed_routers) = (None, true);
             alone.request_timeout_ms = bounded.request_timeout_ms.min(ROUTER_TIMEOUT_MS);
-            routers.push((router.name.clone(), Client::connect(alone)?));
+            routers.push((router.name.clone(), Client::new(alone)?));
         }
         Ok(Console {
             options,
-            client: Client::connect(config.clone())?,
-            queries: Client::connect(bounded)?,
+            client: Client::new(config.clone())?,
+            queries: Client::new(bounded)?,
             routers,
             readings: Readings::default(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),

@@ -50,7 +50,7 @@ impl Position {
             Self::Latest => ReadFrom::Latest,
             Self::Offset => ReadFrom::Offset(Offset(number?)),
             Self::Last => ReadFrom::Last(number?),
-            Self::Time => ReadFrom::Timestamp(i64::try_from(number?).unwrap_or(i64::MAX)),
+            Self::Time => ReadFrom::ArrivalTime(i64::try_from(number?).unwrap_or(i64::MAX)),
             Self::RecordTime => ReadFrom::RecordTime(i64::try_from(number?).unwrap_or(i64::MAX)),
         })
     }

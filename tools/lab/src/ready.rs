@@ -37,7 +37,7 @@ pub struct Probe {
 impl Lab {
     /// Returns a client for changes to the cluster. Unlike a probe, it waits out a slow election.
     pub(crate) fn admin(&self) -> Result<seamlog::Admin> {
-        Ok(Client::connect(self.client_config()?)?.admin())
+        Ok(Client::new(self.client_config()?)?.admin())
     }
 
     /// Returns a probe that has not connected yet.
@@ -46,7 +46,7 @@ impl Lab {
         config.request_timeout_ms = REQUEST_TIMEOUT.as_millis() as u64;
         Ok(Probe {
             tls: TlsMaterial::load(&config.tls)?,
-            client: Client::connect(config)?,
+            client: Client::new(config)?,
             members: self.select("metad")?,
             is_on_etcd: self.topology()?.etcd.is_some(),
             old_incarnation: 0,

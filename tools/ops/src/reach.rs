@@ -86,7 +86,7 @@ impl Tier {
             dialed.peers(&mut alone).push(peer);
             each.spawn(async move {
                 sleep(activity::QUIET).await;
-                self.ask(&Client::connect(alone)?, drop).await
+                self.ask(&Client::new(alone)?, drop).await
             });
         }
         let any = async {

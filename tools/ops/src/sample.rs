@@ -79,7 +79,7 @@ impl Sampler {
     pub async fn connect(config: &ClientConfig, wait: Option<Duration>) -> Result<Sampler> {
         let mut config = config.clone();
         config.request_timeout_ms = TIMEOUT_MS;
-        let client = Client::connect(config)?;
+        let client = Client::new(config)?;
         Tier::Metad.reach(&client, wait).await?;
         activity::set("asking for all topics and groups");
         Ok(Sampler {

@@ -98,6 +98,7 @@ impl Admin for MetadDouble {
                 }
                 rpc::AdminMessage::pack(&())
             }
+            AdminRequest::ClusterTime => rpc::AdminMessage::pack(&None::<u64>),
             AdminRequest::ListTopics => {
                 rpc::AdminMessage::pack(&vec![self.topic("b".into()), self.topic("a".into())])
             }

@@ -150,13 +150,13 @@ impl Cluster {
 
     /// Creates a new client from [`Self::config`].
     pub fn client(&self) -> Client {
-        Client::connect(self.config()).unwrap()
+        Client::new(self.config()).unwrap()
     }
 
     pub fn client_with_timeout(&self, request_timeout_ms: u64) -> Client {
         let mut config = self.config();
         config.request_timeout_ms = request_timeout_ms;
-        Client::connect(config).unwrap()
+        Client::new(config).unwrap()
     }
 
     /// Configures a producer for [`TOPIC`] that has its own client and does not linger.

@@ -110,11 +110,11 @@ impl Context<'_> {
                 .due
                 .retain(|(_, _, id)| reports.unanswered.contains_key(id));
         }
-        self.send_due_reports();
+        self.submit_with_token_reports();
     }
 
     /// Sends queued reports of any segment while few enough travel.
-    fn send_due_reports(&mut self) {
+    fn submit_with_token_reports(&mut self) {
         let reports = &mut self.queues.reports;
         while reports.traveling.len() < self.settings.reports_at_once
             && let Some((_, _, id)) = reports.due.pop_first()
@@ -140,7 +140,7 @@ impl Context<'_> {
     /// soon, unless metad is `done` with it or the node has withdrawn it.
     pub(super) fn report_answered(&mut self, id: ReportId, done: bool) {
         self.queues.reports.traveling.remove(&id);
-        self.send_due_reports();
+        self.submit_with_token_reports();
         let Some(kind) = self.queues.reports.unanswered.get(&id).map(ReportKind::of) else {
             return;
         };

@@ -50,7 +50,7 @@ async fn certificates_are_rotated_under_load() {
         }
         let mut admin = AdminClient::new(raw::metad_channel(&cluster, &old.tls));
         admin.status(StatusRequest {}).await.expect_err("rejected");
-        if let Ok(client) = Client::connect(old.clone()) {
+        if let Ok(client) = Client::new(old.clone()) {
             client.offsets(TOPIC, 0).await.expect_err("rejected");
         }
     }

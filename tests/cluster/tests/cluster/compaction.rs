@@ -110,7 +110,7 @@ async fn all_readers_get_the_last_values_at_their_old_offsets() -> anyhow::Resul
         .map(|it| format!("{it}\n"));
     assert_eq!(cluster.seam("consume events"), String::from_iter(values));
     assert_eq!(read(&topic, ReadFrom::RecordTime(1)).await, expected);
-    assert_eq!(read(&topic, ReadFrom::Timestamp(1)).await, expected);
+    assert_eq!(read(&topic, ReadFrom::ArrivalTime(1)).await, expected);
 
     let before_hole = (100..).find(|at| expected[*at].0 + 2 < expected[at + 1].0);
     let (before, after) = expected.split_at(before_hole.expect("a hole") + 1);

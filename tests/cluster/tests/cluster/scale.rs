@@ -28,6 +28,6 @@ async fn scale_under_load() {
     let mut settings = cluster.settings();
     settings.routers.retain(|router| router.name == "router-3");
     assert_eq!(settings.routers.len(), 1);
-    topic.client = Client::connect(settings).expect("valid settings");
+    topic.client = Client::new(settings).expect("valid settings");
     assert_eq!(read_all(&topic).await, written);
 }

@@ -16,7 +16,7 @@ const RATE_PER_S: u64 = 100;
 /// Starts a client with a producer and a consumer, which have a connection each.
 async fn start(cluster: &Cluster, name: &'static str, settings: &ClientConfig) -> (Client, Load) {
     cluster.create(name, Default::default()).await;
-    let client = Client::connect(settings.clone()).expect("valid settings");
+    let client = Client::new(settings.clone()).expect("valid settings");
     let topic = Topic { client, name };
     let load = Load::start(&topic, RATE_PER_S).await;
     (topic.client, load)

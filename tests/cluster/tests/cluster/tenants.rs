@@ -30,7 +30,7 @@ async fn a_member_erases_no_hidden_commits_sets_no_expiry_and_ends_with_its_acl(
     cluster.refuses(&reset, &["may not read the group"]);
 
     let config = ClientConfig::load(cluster.scratch().join("orders/client.toml"));
-    let client = Client::connect(config.expect("it was issued")).expect("valid settings");
+    let client = Client::new(config.expect("it was issued")).expect("valid settings");
     let member = || client.consumer("orders").group("both");
     let expiring = member().expire_after(Some(Duration::from_secs(60)));
     let refused = expiring.build().await.err().and_then(|error| error.code());
@@ -63,7 +63,7 @@ async fn a_quota_delays_records_past_their_deadline_and_fails_neither_them_nor_a
     cluster.seam("access issue shop --produce orders --consume orders --group shop");
     cluster.seam("quota set User:CN=shop --producer-byte-rate 1 --ranges 0");
     let config = ClientConfig::load(cluster.scratch().join("shop/client.toml"));
-    let client = Client::connect(config.expect("it was issued")).expect("valid settings");
+    let client = Client::new(config.expect("it was issued")).expect("valid settings");
     let builder = client.producer("orders").deadline(Duration::from_secs(5));
     let producer = builder.build().await.expect("it may write");
     let send = || producer.submit(seamlog::Record::new(b"one".to_vec()));

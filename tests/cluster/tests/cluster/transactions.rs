@@ -295,7 +295,7 @@ async fn an_application_uses_only_its_own_transactional_ids_and_topics() -> Resu
     cluster.seam("access issue shop --produce events --transactional-id shop-*");
     cluster.seam("access enforce --yes");
     let settings = seamlog::ClientConfig::load(cluster.scratch().join("shop/client.toml"))?;
-    let shop = seamlog::Client::connect(settings)?;
+    let shop = seamlog::Client::new(settings)?;
     let refused = |error: seamlog::Error| error.code() == Some(ErrorCode::NotAuthorized);
     assert!(
         shop.transactional("other")

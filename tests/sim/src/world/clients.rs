@@ -45,7 +45,7 @@ pub fn connect(who: Proc) -> Client {
         host::tls(who),
     );
     config.connect_timeout_ms = 300;
-    Client::connect(config).expect("the settings are valid")
+    Client::new(config).expect("the settings are valid")
 }
 
 /// Runs client `n`. The producers come first, then the consumers. Client 0 is also the operator.

@@ -29,7 +29,7 @@ impl Position {
     pub async fn resolve(self, client: &Client) -> ReadFrom {
         let (ago_ms, at): (_, fn(i64) -> ReadFrom) = match self {
             Position::At(from) => return from,
-            Position::Ago(ms) => (ms, ReadFrom::Timestamp),
+            Position::Ago(ms) => (ms, ReadFrom::ArrivalTime),
             Position::RecordTimeAgo(ms) => (ms, ReadFrom::RecordTime),
         };
         let ask = async { i64::try_from(client.admin().cluster_time().await.ok()??).ok() };
@@ -47,7 +47,7 @@ impl Position {
             self.resolve(client).await,
             Position::Ago(0).resolve(client).await,
         ) {
-            (ReadFrom::Timestamp(then), ReadFrom::Timestamp(now)) if then <= now => Ok(then),
+            (ReadFrom::ArrivalTime(then), ReadFrom::ArrivalTime(now)) if then <= now => Ok(then),
             _ => bail!("that time is in the future; check its date and its time zone"),
         }
     }
@@ -66,7 +66,7 @@ pub fn parse_position(text: &str) -> Result<Position> {
         _ if is_digits(text) => ReadFrom::Offset(Offset(text.parse()?)),
         _ if text.strip_prefix('-').is_some_and(is_digits) => ReadFrom::Last(text[1..].parse()?),
         _ => match timestamp::parse(text) {
-            Some(unix_ms) => ReadFrom::Timestamp(unix_ms),
+            Some(unix_ms) => ReadFrom::ArrivalTime(unix_ms),
             None => {
                 let ago = units::parse_millis(text).ok().map(Position::Ago);
                 return ago.context(format!("write {POSITION_HELP}"));
@@ -77,7 +77,12 @@ pub fn parse_position(text: &str) -> Result<Position> {
 
 /// Parses a timestamp or a time ago.
 pub fn parse_time(text: &str) -> Result<Position> {
-    let is_time = |it: &_| matches!(it, Position::At(ReadFrom::Timestamp(_)) | Position::Ago(_));
+    let is_time = |it: &_| {
+        matches!(
+            it,
+            Position::At(ReadFrom::ArrivalTime(_)) | Position::Ago(_)
+        )
+    };
     let time = parse_position(text).ok().filter(is_time);
     time.context("write a timestamp (2026-11-29T12:00:00Z), or a time ago (1h)")
 }
@@ -99,8 +104,8 @@ mod tests {
             ("5000", ReadFrom::Offset(Offset(5000))),
             ("-10", ReadFrom::Last(10)),
             ("record-time:7ms", ReadFrom::RecordTime(7)),
-            ("5000ms", ReadFrom::Timestamp(5_000)),
-            ("1970-01-01T00:00:01Z", ReadFrom::Timestamp(1_000)),
+            ("5000ms", ReadFrom::ArrivalTime(5_000)),
+            ("1970-01-01T00:00:01Z", ReadFrom::ArrivalTime(1_000)),
         ] {
             assert_eq!(parse_position(text).expect(text), Position::At(position));
         }

@@ -141,7 +141,7 @@ fn export_line(client: &Path, current: Option<PathBuf>) -> Option<String> {
 
 /// Returns a user's topic, if the cluster has one and metad answers.
 async fn existing_topic(lab: &Lab) -> Option<String> {
-    let client = seamlog::Client::connect(lab.client_config().ok()?).ok()?;
+    let client = seamlog::Client::new(lab.client_config().ok()?).ok()?;
     let topics = client.admin().list_topics().await.ok()?;
     let mut names = topics.into_iter().map(|topic| topic.name);
     names.find(|name| !seamlog::is_internal(name))

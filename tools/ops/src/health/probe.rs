@@ -20,7 +20,7 @@ impl Probe {
         alone.metad = vec![peer.clone()];
         alone.routers.clear();
         let asked = async {
-            let client = Client::connect(alone)?;
+            let client = Client::new(alone)?;
             let status = client.admin().status().await?;
             let state = match status.leader.as_str() {
                 _ if status.joining => PeerState::Joining,
@@ -42,7 +42,7 @@ impl Probe {
         alone.zone = None;
         alone.metad.clear();
         let asked = async {
-            let client = Client::connect(alone)?;
+            let client = Client::new(alone)?;
             client.connect_router().await?;
             let time = client.admin().cluster_time().await;
             Ok::<_, Error>(Probe {

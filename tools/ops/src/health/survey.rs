@@ -83,7 +83,7 @@ impl Survey {
     pub async fn take(config: &ClientConfig) -> Result<Survey> {
         let mut bounded = config.clone();
         bounded.request_timeout_ms = config.request_timeout_ms.min(TIMEOUT_MS);
-        let whole = Client::connect(bounded.clone())?;
+        let whole = Client::new(bounded.clone())?;
         let processes = join(
             join_all(
                 bounded
@@ -110,7 +110,7 @@ impl Survey {
                     .iter()
                     .any(|it| it.row.addr == peer.addr && it.cluster == ours)
             });
-            let admin = Client::connect(own)?.admin();
+            let admin = Client::new(own)?.admin();
             (health, listed) = join(admin.health(), admin.list_members()).await;
         }
         ignore_removed(&mut members, listed.as_deref().unwrap_or_default());

@@ -201,7 +201,7 @@ impl Cluster {
 
     /// Returns a new client with its own connections. Needs a tokio runtime.
     pub fn client(&self) -> Client {
-        Client::connect(self.settings()).expect("valid settings")
+        Client::new(self.settings()).expect("valid settings")
     }
 
     fn services(&self, pattern: &str) -> Vec<seam_lab::Service> {

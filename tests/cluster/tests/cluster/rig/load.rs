@@ -180,7 +180,7 @@ async fn write(producer: Producer, shared: Arc<LoadCounters>) -> u64 {
         due += shared.rate_per_s.load(Ordering::Relaxed) as f64 * (now - last).as_secs_f64();
         last = now;
         while sent < due as u64 {
-            match producer.send_due(Record::new(value(sent)), now, sent) {
+            match producer.submit_with_token(Record::new(value(sent)), now, sent) {
                 Ok(()) => {
                     sent += 1;
                     shared.sent.store(sent, Ordering::Relaxed);

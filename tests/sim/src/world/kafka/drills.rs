@@ -133,7 +133,7 @@ async fn deletion(mut member: Visitor) {
         .unwrap_or(0);
     let only = vec![peers(Proc::Router, sizes.routers).remove(other)];
     let config = ClientConfig::new(only, peers(Proc::Metad, sizes.metads), host::tls(OPERATOR));
-    let groups = Client::connect(config)
+    let groups = Client::new(config)
         .expect("the settings are valid")
         .groups();
     // A first round takes half a second, so the deletion can come before or after it.

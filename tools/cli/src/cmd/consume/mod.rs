@@ -33,7 +33,7 @@ impl Consume {
             let session_ms = self.session_timeout.map_or(10_000, |it| it.as_millis());
             let ping_ms = (session_ms as u64 / 10 * 3).max(1);
             config.router_ping_ms.get_or_insert(ping_ms);
-            client = Client::connect(config)?;
+            client = Client::new(config)?;
         }
         let lines = out.lines();
         let mut dial = None::<JoinHandle<bool>>;
