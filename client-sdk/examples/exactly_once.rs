@@ -9,7 +9,7 @@
 //! It reads the client file that `SEAM_CONFIG` names, or else `.seam/client.toml`.
 
 use futures::StreamExt;
-use seamlog::{Client, ClientConfig, ErrorCode, ReadFrom, Record, TopicOptions};
+use seamlog::{Client, ClientConfig, ReadFrom, Record, TopicOptions};
 use std::collections::BTreeMap;
 
 const INPUT: &str = "example-orders";
@@ -22,20 +22,16 @@ const RECORDS_PER_TRANSACTION: usize = 100;
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
     let client = Client::connect(ClientConfig::load(file)?).await?;
-    match client
+    client
         .admin()
-        .create_topic(OUTPUT, TopicOptions::default())
-        .await
-    {
-        Err(error) if error.code() != Some(ErrorCode::AlreadyExists) => return Err(error.into()),
-        Ok(_) | Err(_) => {}
-    }
+        .create_topic_if_missing(OUTPUT, TopicOptions::default())
+        .await?;
 
     // This fences an earlier run, so the offsets that we read next can no longer change.
     let mut producer = client.transactional(NAME).build().await?;
     let mut consumer = client.consumer(INPUT).follow(false).build().await?;
     for (range, offset) in producer.committed_offsets(NAME, INPUT).await? {
-        consumer.seek(range, ReadFrom::Offset(offset))?;
+        consumer.seek(range, ReadFrom::Offset(offset)).await?;
     }
 
     // After an error the program ends, and its next run starts after the last commit.
@@ -45,7 +41,16 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let mut transaction = producer.begin().await?;
         let mut offsets = BTreeMap::new();
         for input in inputs {
-            let input = input?;
+            let input = match input {
+                Ok(input) => input,
+                // For example, retention has deleted records while the program was down. Ending
+                // here would commit nothing, so every later run would end here too.
+                Err(missed) if missed.is_passing() => {
+                    eprintln!("{missed}");
+                    continue;
+                }
+                Err(error) => return Err(error.into()),
+            };
             let capitals = input.value.unwrap_or_default().to_ascii_uppercase();
             transaction.send(OUTPUT, Record::new(capitals)).await?;
             offsets.insert(input.range, input.offset.plus(1));

@@ -8,17 +8,19 @@ use seamlog_wire::Offset;
 use seamlog_wire::txn::Isolation;
 
 /// Where a consumer starts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum ReadFrom {
     /// The log start: the oldest record that each range still has.
     #[default]
     Earliest,
-    /// The high watermark when reading starts, so that only new records are read.
+    /// The end of each range during `build` or `seek`. The consumer gets all that is written after
+    /// that call has returned.
     Latest,
     /// This offset, in every range that the consumer reads. Below the log start the consumer
     /// reports `Trimmed` and continues; beyond the end it fails.
     Offset(Offset),
-    /// This many offsets before the end of each range, but not before the log start.
+    /// This many records before [`Latest`](Self::Latest) in each range, or the log start if the
+    /// range has fewer. The consumer counts them by reading, so it reads them twice.
     Last(u64),
     /// The first record that reached the cluster at this time or later, in milliseconds since the
     /// Unix epoch. Records of about a second before may come too. The timestamps that producers
@@ -120,8 +122,11 @@ impl ConsumerBuilder {
         self
     }
 
-    /// Opens the consumer's own connection to a router. The streams open at the first poll. Fails
-    /// if a setting is invalid, no router is reachable or the topic or range cannot be found.
+    /// Opens the consumer's own connection to a router. The streams open at the first poll.
+    ///
+    /// # Errors
+    /// Fails if a setting is invalid, no router is reachable or the topic or range cannot be found.
+    /// With `Latest` or `Last`, it also fails if a range does not tell its end in time.
     pub async fn build(self) -> Result<Consumer, Error> {
         Ok(Consumer {
             reader: TopicReader::start(&self, true).await?,

@@ -4,7 +4,7 @@
 //! would fill the connection's window and stop the other ranges.
 
 use super::range::ReadEvent;
-use super::{BatchConsumer, Consumer, ReadFrom, TopicReader, resolve};
+use super::{BatchConsumer, Consumer, ReadFrom, Start, TopicReader};
 use crate::error::Error;
 use seamlog_wire::msg::TailFrom;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use std::sync::Arc;
 #[derive(Default)]
 pub(super) struct Positions {
     /// Where each range continues after a pause, by range index.
-    next: BTreeMap<u32, ReadFrom>,
+    next: BTreeMap<u32, Start>,
     pub paused: BTreeSet<u32>,
 }
 
@@ -23,24 +23,24 @@ impl Positions {
         let Some(position) = self.next.get_mut(&range) else {
             return;
         };
-        *position = ReadFrom::Offset(match event {
+        let is_at_earliest = *position == Start::At(ReadFrom::Earliest);
+        let next = match event {
             // Until its first record, a reader from the log start misses nothing by a trim.
-            ReadEvent::Opened(_) | ReadEvent::Skipped { .. } if *position == ReadFrom::Earliest => {
-                return;
-            }
+            ReadEvent::Opened(_) | ReadEvent::Skipped { .. } if is_at_earliest => return,
             ReadEvent::NoCopy(_) => return,
             ReadEvent::Opened(next)
             | ReadEvent::Skipped { next }
             | ReadEvent::Lost { next, .. } => *next,
             ReadEvent::Trimmed { start, .. } => *start,
             ReadEvent::Chunk(chunk) => chunk.batch.next,
-        });
+        };
+        *position = Start::At(ReadFrom::Offset(next));
     }
 }
 
 impl TopicReader {
     /// Sets the position of `range`, and reads from there unless the range is paused.
-    pub(super) fn restart(&mut self, range: u32, from: ReadFrom) {
+    pub(super) fn restart(&mut self, range: u32, from: Start) {
         self.remove(range);
         self.positions.next.insert(range, from);
         if self.positions.paused.contains(&range) {
@@ -50,16 +50,15 @@ impl TopicReader {
         self.add(range, move || {
             let source = Arc::clone(&source);
             async move {
-                match from {
-                    ReadFrom::Earliest => Ok(TailFrom::Earliest),
-                    ReadFrom::Latest => Ok(TailFrom::Latest),
-                    _ => resolve(&source, range, from).await.map(TailFrom::Offset),
+                if from == Start::At(ReadFrom::Earliest) {
+                    return Ok(TailFrom::Earliest);
                 }
+                from.offset(&source, range).await.map(TailFrom::Offset)
             }
         });
     }
 
-    fn position(&self, range: u32) -> Result<ReadFrom, Error> {
+    fn position(&self, range: u32) -> Result<Start, Error> {
         self.positions.next.get(&range).copied().ok_or_else(|| {
             let topic = &self.source.topic;
             let remedy = "build one that reads the range";
@@ -83,9 +82,13 @@ impl TopicReader {
         Ok(())
     }
 
-    fn seek(&mut self, range: u32, to: ReadFrom) -> Result<(), Error> {
+    async fn seek(&mut self, range: u32, to: ReadFrom) -> Result<(), Error> {
         self.position(range)?;
-        self.restart(range, to);
+        let start = Start::pin(&self.source, range, to).await;
+        self.restart(
+            range,
+            start.map_err(Error::during(format!("seek in range {range}")))?,
+        );
         Ok(())
     }
 }
@@ -99,28 +102,40 @@ impl Consumer {
 
     /// Delivers no more records of the range with this index until [`Self::resume`]. The other
     /// ranges continue. If only paused ranges are left, [`Self::next`] waits for ever, so call it
-    /// in a `select!`. Fails if the consumer does not read the range, or has failed.
+    /// in a `select!`.
+    ///
+    /// # Errors
+    /// Fails if the consumer does not read the range, or has failed.
     pub fn pause(&mut self, range: u32) -> Result<(), Error> {
         self.reader.set_paused(range, true)?;
         let begun = self.chunk.take_if(|chunk| chunk.batch.range == range);
         if let Some(next) = begun.and_then(|chunk| chunk.peek_offset()) {
-            self.reader.restart(range, ReadFrom::Offset(next));
+            self.reader
+                .restart(range, Start::At(ReadFrom::Offset(next)));
         }
         Ok(())
     }
 
     /// Continues a paused range with its first undelivered record. A consumer that does not follow
-    /// reads on to the range's present end. Fails as [`Self::pause`] does.
+    /// reads on to the range's present end.
+    ///
+    /// # Errors
+    /// Those of [`Self::pause`].
     pub fn resume(&mut self, range: u32) -> Result<(), Error> {
         self.reader.set_paused(range, false)
     }
 
     /// Makes the range with this index continue at `to`, even if it had reached its end. A paused
-    /// range stays paused. The consumer looks `to` up when it next reads the range, and reports a
-    /// bad offset then. Fails as [`Self::pause`] does.
-    pub fn seek(&mut self, range: u32, to: ReadFrom) -> Result<(), Error> {
+    /// range stays paused. `Latest` and `Last` count from the end that the range has during this
+    /// call. The consumer reports a bad offset when it next reads the range. Cancel safe.
+    ///
+    /// # Errors
+    /// Those of [`Self::pause`], and those of [`Client::offsets`](crate::Client::offsets) for
+    /// `Latest` and `Last`. The range then stays where it was.
+    pub async fn seek(&mut self, range: u32, to: ReadFrom) -> Result<(), Error> {
+        self.reader.seek(range, to).await?;
         self.chunk.take_if(|chunk| chunk.batch.range == range);
-        self.reader.seek(range, to)
+        Ok(())
     }
 }
 
@@ -136,7 +151,7 @@ impl BatchConsumer {
     }
 
     /// Works like [`Consumer::seek`].
-    pub fn seek(&mut self, range: u32, to: ReadFrom) -> Result<(), Error> {
-        self.0.seek(range, to)
+    pub async fn seek(&mut self, range: u32, to: ReadFrom) -> Result<(), Error> {
+        self.0.seek(range, to).await
     }
 }

@@ -2,13 +2,16 @@
 
 mod builder;
 mod control;
+mod last;
 mod pausing_clock;
 mod range;
 mod seek;
+mod start;
 mod topic;
 
 pub use builder::{ConsumerBuilder, ReadFrom};
 pub(crate) use seek::{high_watermark, resolve};
+pub(crate) use start::Start;
 pub(crate) use topic::TopicReader;
 
 use crate::error::ConsumeError;
@@ -39,7 +42,10 @@ pub struct ConsumedBatch {
 }
 
 impl ConsumedBatch {
-    /// Decodes the records from `first` on. Fails with [`ConsumeError::Corrupt`].
+    /// Decodes the records from `first` on.
+    ///
+    /// # Errors
+    /// [`ConsumeError::Corrupt`] if they do not decode.
     pub fn records(&self) -> Result<Vec<ConsumedRecord>, ConsumeError> {
         let records = batch::records(&self.bytes).map_err(|error| ConsumeError::Corrupt {
             range: self.range,
@@ -95,7 +101,7 @@ impl Iterator for BatchCursor {
 /// let builder: ConsumerBuilder = client.consumer(topic);
 /// let mut batches = builder.build_batches().await?;
 /// batches.pause(0)?;
-/// batches.seek(0, ReadFrom::Offset(Offset(2)))?;
+/// batches.seek(0, ReadFrom::Offset(Offset(2))).await?;
 /// batches.resume(0)?;
 /// let batch: ConsumedBatch = batches.next().await.unwrap()?;
 /// assert_eq!((batch.first, batch.records()?.len()), (Offset(2), 1));
@@ -138,7 +144,7 @@ impl Stream for BatchConsumer {
 /// }
 /// consumer.resume(0)?;
 /// assert_eq!(consumer.next().await.unwrap()?.value.unwrap(), "b");
-/// consumer.seek(0, ReadFrom::Earliest)?;
+/// consumer.seek(0, ReadFrom::Earliest).await?;
 /// assert_eq!(consumer.next().await.unwrap()?.value.unwrap(), "a");
 /// # Ok(()) });
 /// ```

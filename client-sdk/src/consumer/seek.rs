@@ -1,13 +1,12 @@
 //! Turns a [`ReadFrom`] into an offset: asks a router for the range's ends, or for a time. `range`
 //! is always an index in the topic.
 
-use super::ReadFrom;
 use super::topic::TopicSource;
+use super::{ReadFrom, last};
 use crate::query::{RangeQuery, is_passing};
 use futures::TryFutureExt;
 use seamlog_wire::msg::{FromRouter, TimeKind, ToRouter};
 use seamlog_wire::{Offset, WireError};
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +18,21 @@ pub(crate) async fn resolve(
     from: ReadFrom,
 ) -> Result<Offset, WireError> {
     repeat(source, range, || ask(source, range, from)).await
+}
+
+/// Like [`resolve`] with `Last(count)`, but counts back from the offset `end`.
+pub(super) async fn last_before(
+    source: &TopicSource,
+    range: u32,
+    count: u64,
+    end: Offset,
+) -> Result<Offset, WireError> {
+    let query = source.query(range, source.request_timeout);
+    let find = || async {
+        let (_, ends) = query.run(&source.connector).await?;
+        last::find(source, range, ends.earliest..end, count).await
+    };
+    repeat(source, range, find).await
 }
 
 /// Returns the range's high watermark, even if a transaction is open. Retries as [`resolve`] does.
@@ -53,7 +67,7 @@ async fn ask(source: &TopicSource, range: u32, from: ReadFrom) -> Result<Offset,
         ReadFrom::Offset(offset) => return Ok(offset),
         ReadFrom::Last(count) => {
             let (_, ends) = ends.await?;
-            return Ok(last(ends.earliest..source.end_of(ends), count));
+            return last::find(source, range, ends.earliest..source.end_of(ends), count).await;
         }
         ReadFrom::ArrivalTime(target_ms) => (TimeKind::Arrival, target_ms),
         ReadFrom::RecordTime(target_ms) => (TimeKind::Record, target_ms),
@@ -73,22 +87,4 @@ async fn ask(source: &TopicSource, range: u32, from: ReadFrom) -> Result<Offset,
         _ => None,
     };
     search.ask(&source.connector, parse).await
-}
-
-/// Returns the offset `count` before the end, but at least the log start.
-fn last(log: Range<Offset>, count: u64) -> Offset {
-    Offset(log.end.0.saturating_sub(count)).max(log.start)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn last_stops_at_the_log_start() {
-        assert_eq!(
-            [0, 3, 10, 11, u64::MAX].map(|count| last(Offset(90)..Offset(100), count).0),
-            [100, 97, 90, 90, 90]
-        );
-    }
 }

@@ -2,7 +2,7 @@
 
 use super::control::Positions;
 use super::range::{RangeReader, ReadEvent};
-use super::{BatchCursor, ConsumerBuilder, ReadFrom};
+use super::{BatchCursor, ConsumerBuilder, ReadFrom, Start};
 use crate::client::Offsets;
 use crate::connection::RouterConnector;
 use crate::error::{ConsumeError, Error, require, require_range};
@@ -26,8 +26,12 @@ use std::time::Duration;
 const MIN_BUFFER_BYTES: u64 = 64 << 10;
 
 /// The connection and the settings that the range readers of one consumer share.
+#[derive(Clone)]
 pub(crate) struct TopicSource {
     pub connector: Arc<RouterConnector>,
+    /// The client's connection. Only a call that the application awaits may use it, because a dial
+    /// that nobody polls would block the client's producers.
+    pub client_connector: Arc<RouterConnector>,
     pub clock: Clock,
     pub topic: Arc<str>,
     /// The topic that had this name when the consumer was built. The consumer reads no other.
@@ -89,8 +93,10 @@ impl TopicReader {
             Some(index) => index..index + 1,
             None => 0..reader.source.found.ranges,
         };
-        for range in indices {
-            reader.restart(range, settings.from);
+        let starts = Start::pin_all(&reader.source, indices, settings.from).await;
+        let failed = Error::during(format!("find the end of {:?}", settings.topic));
+        for (range, start) in starts.map_err(failed)? {
+            reader.restart(range, start);
         }
         if settings.follow && settings.range.is_none() {
             let source = &reader.source;
@@ -127,6 +133,7 @@ impl TopicReader {
         Ok(TopicReader {
             source: Arc::new(TopicSource {
                 connector,
+                client_connector: Arc::clone(shared),
                 clock: client.inner.clock,
                 topic: settings.topic.as_str().into(),
                 found,
@@ -155,6 +162,9 @@ impl TopicReader {
         let state = Some((start, Arc::clone(&self.source), false));
         let attempts = stream::unfold(state, move |state| async move {
             let (start, source, reported) = state?;
+            if reported {
+                tokio::time::sleep(query::RETRY_PAUSE).await;
+            }
             let attempt = start();
             Some(match attempt.await {
                 Ok(from) => (read_all(RangeReader::new(source, range, from)), None),
@@ -186,7 +196,7 @@ impl TopicReader {
             && let Poll::Ready(Some(count)) = growth.poll_next_unpin(cx)
         {
             for range in self.range_count..count {
-                self.restart(range, ReadFrom::Earliest);
+                self.restart(range, Start::At(ReadFrom::Earliest));
             }
             self.range_count = self.range_count.max(count);
         }

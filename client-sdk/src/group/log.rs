@@ -140,7 +140,7 @@ impl<'c> GroupLog<'c> {
 
     async fn apply_all(&mut self, from: ReadFrom, end: Offset) -> Result<(), GroupAdminError> {
         self.replay = Replay::new();
-        self.reader.seek(0, from)?;
+        self.reader.seek(0, from).await?;
         let mut next = Offset(0);
         while next < end {
             next = self.apply_next(self.deadline()).await?;

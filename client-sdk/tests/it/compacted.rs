@@ -43,3 +43,21 @@ async fn a_group_commits_past_the_removed_records() {
     member.close().await.unwrap();
     assert_eq!(progress(&client).await, [(Some(500), Some(0))]);
 }
+
+/// Regression: `Last` counted offsets.
+#[tokio::test(flavor = "multi_thread")]
+async fn last_counts_the_records_that_are_left() {
+    let (_cluster, client) = compacted().await;
+    for count in [0, 1, 2, 3, 4, 5, 6, 499, u64::MAX] {
+        let builder = client.consumer(TOPIC).from(ReadFrom::Last(count));
+        let mut consumer = start_consumer(builder.follow(false)).await;
+        let mut read = Vec::new();
+        while let Some(record) = in_time(consumer.next()).await {
+            read.push(record.unwrap().offset.0);
+        }
+        assert_eq!(read, KEPT[5 - count.min(5) as usize..], "{count}");
+    }
+    let builder = client.consumer(TOPIC).from(ReadFrom::Last(3));
+    let mut member = builder.group("g").build().await.unwrap();
+    assert_eq!(take(&mut member).await, (0, 47));
+}

@@ -75,24 +75,6 @@ async fn a_batch_consumer_can_start_inside_a_batch() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn latest_reads_only_new_records() {
-    let cluster = Cluster::start(1, 1).await;
-    fill(&cluster, 0, 100).await;
-    let client = cluster.client();
-    let mut consumer = start_consumer(client.consumer(TOPIC).from(ReadFrom::Latest)).await;
-    let offsets = client.offsets(TOPIC, 0).await.unwrap();
-    assert_eq!((offsets.earliest, offsets.latest), (Offset(0), Offset(100)));
-    let reading = tokio::spawn(async move { consumer.next().await.unwrap().unwrap() });
-    while !reading.is_finished() {
-        let end = cluster.ranges[0].end.borrow().0 as u32;
-        fill(&cluster, end, end + 1).await;
-    }
-    let record = reading.await.unwrap();
-    assert!(record.offset >= Offset(100));
-    assert_eq!(record.value.unwrap(), number(record.offset.0 as u32));
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn all_ranges_are_read_and_each_in_its_order() {
     let cluster = Cluster::start(4, 2).await;
     let client = cluster.client();

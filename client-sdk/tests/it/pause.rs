@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 /// Writes `count` records of 1 KiB to `range`.
-async fn fill(cluster: &Cluster, range: u32, count: u32) {
+pub async fn fill(cluster: &Cluster, range: u32, count: u32) {
     let builder = cluster.producer().range(range).max_batch_bytes(16 << 10);
     let producer = start_producer(builder.linger(Duration::from_secs(10))).await;
     for _ in 0..count {
@@ -17,7 +17,7 @@ async fn fill(cluster: &Cluster, range: u32, count: u32) {
     producer.close().await.unwrap();
 }
 
-async fn expect(consumer: &mut Consumer, range: u32, offsets: Range<u64>) {
+pub async fn expect(consumer: &mut Consumer, range: u32, offsets: Range<u64>) {
     for offset in offsets {
         let record = in_time(consumer.next()).await.unwrap().unwrap();
         assert_eq!((record.range, record.offset.0), (range, offset));
@@ -35,19 +35,22 @@ async fn a_paused_range_keeps_its_place_and_blocks_no_other() {
     fill(&cluster, 1, 300).await;
     expect(&mut consumer, 1, 0..300).await;
     consumer.pause(1).unwrap();
-    consumer.seek(1, ReadFrom::Last(2)).unwrap();
+    consumer.seek(1, ReadFrom::Last(2)).await.unwrap();
     assert!(consumer.next().now_or_never().is_none(), "it has not ended");
 
     consumer.resume(0).unwrap();
     expect(&mut consumer, 0, 3..20).await;
-    consumer.seek(0, ReadFrom::Offset(Offset(1))).unwrap();
+    consumer.seek(0, ReadFrom::Offset(Offset(1))).await.unwrap();
     expect(&mut consumer, 0, 1..300).await;
     consumer.resume(1).unwrap();
     expect(&mut consumer, 1, 298..300).await;
     consumer.pause(2).unwrap_err();
 
     consumer.pause(1).unwrap();
-    consumer.seek(0, ReadFrom::Offset(Offset(301))).unwrap();
+    consumer
+        .seek(0, ReadFrom::Offset(Offset(301)))
+        .await
+        .unwrap();
     in_time(consumer.next()).await.unwrap().unwrap_err();
     consumer.resume(1).unwrap_err();
     assert!(in_time(consumer.next()).await.is_none());

@@ -64,7 +64,9 @@ async fn open(
         let Some(group) = group else {
             let mut consumer = builder.build().await?;
             for (range, start) in (0..).zip(&topic.starts).filter(|(_, start)| **start > 0) {
-                consumer.seek(range, ReadFrom::Offset(Offset(*start)))?;
+                consumer
+                    .seek(range, ReadFrom::Offset(Offset(*start)))
+                    .await?;
             }
             return Ok::<_, seamlog::Error>(Source::Consumer(Box::new(consumer)));
         };

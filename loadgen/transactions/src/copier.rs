@@ -53,7 +53,7 @@ impl Copier {
             let offsets = producer.committed_offsets(&self.group, &self.input).await?;
             let mut consumer = self.client.consumer(&self.input).build().await?;
             for (range, offset) in offsets {
-                consumer.seek(range, ReadFrom::Offset(offset))?;
+                consumer.seek(range, ReadFrom::Offset(offset)).await?;
             }
             loop {
                 let mut inputs = Vec::new();

@@ -123,6 +123,7 @@ pub async fn read(console: Shared, Query(search): Query<Search>) -> Result<Respo
     for (range, offset) in &resume {
         consumer
             .seek(*range, ReadFrom::Offset(*offset))
+            .await
             .map_err(Failure::invalid)?;
     }
     let note = skip_short_ranges(&console.queries, &search, &mut consumer).await?;
@@ -174,8 +175,7 @@ async fn skip_short_ranges(
     let mut short = 0;
     for (range, ends) in (0..).zip(join_all(queries).await) {
         if ends?.latest < start {
-            let skipped = consumer.seek(range, ReadFrom::Latest);
-            skipped.map_err(Failure::invalid)?;
+            consumer.seek(range, ReadFrom::Latest).await?;
             short += 1;
         }
     }

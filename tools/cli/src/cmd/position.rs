@@ -7,7 +7,7 @@ use seamlog::{Client, Offset, ReadFrom};
 use std::time::Duration;
 
 /// The accepted forms, for help and error texts.
-pub const POSITION_HELP: &str = "earliest, latest, an offset (5000), the last offsets of each \
+pub const POSITION_HELP: &str = "earliest, latest, an offset (5000), the last records of each \
     range (-10), a time ago (1h), or a timestamp (2026-11-29T12:00:00Z, 1795953600000ms). \
     Times go by arrival; record-time:1h goes by the records' own timestamps";
 

@@ -23,7 +23,7 @@ pub async fn seek_to_commits(
         if let Some(offset) = range.committed
             && asked.range.is_none_or(|only| only == range.range)
         {
-            consumer.seek(range.range, ReadFrom::Offset(offset))?;
+            consumer.seek(range.range, ReadFrom::Offset(offset)).await?;
         }
     }
     Ok(())
