@@ -2,8 +2,11 @@
 
 use super::completion::OutcomeReceiver;
 use super::diagnosis::Diagnosis;
+use super::hold::Gate;
+use crate::SendError;
 use parking_lot::Mutex;
-use seamlog_sdk_core::accumulate::{Accumulator, BatchSettings};
+use seamlog_sdk_core::accumulate::{Accumulator, BatchSettings, ClosedBatch};
+use seamlog_wire::Tick;
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
 
@@ -13,8 +16,20 @@ pub(super) struct SendQueue {
     pub records: Accumulator<OutcomeReceiver>,
     /// The queue accepts no more records. The task ends once all records have their outcome.
     pub closed: bool,
+    pub gate: Gate,
     /// The latest failure of the range's task since its last ack.
     pub trouble: Option<String>,
+}
+
+impl SendQueue {
+    /// Removes the oldest batch if the gate has failed, and returns it with the gate's error.
+    pub fn take_failed(&mut self, now: Tick) -> Option<(ClosedBatch<OutcomeReceiver>, SendError)> {
+        let Gate::Failed(error) = &self.gate else {
+            return None;
+        };
+        self.records.flush();
+        Some((self.records.take(now)?, error.clone()))
+    }
 }
 
 /// What the application and one range's task share.
@@ -36,6 +51,7 @@ impl RangeInbox {
             queue: Mutex::new(SendQueue {
                 records,
                 closed: false,
+                gate: Gate::Open,
                 trouble: None,
             }),
             diagnosis: Diagnosis::default(),

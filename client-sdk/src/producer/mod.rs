@@ -4,6 +4,7 @@ mod builder;
 mod completion;
 mod diagnosis;
 mod failures;
+mod hold;
 mod inbox;
 mod inboxes;
 mod producer_loop;
@@ -12,6 +13,7 @@ mod traces;
 pub use builder::{MAX_IN_FLIGHT, ProducerBuilder};
 pub use completion::{Completion, SendHandle};
 pub use failures::FlushError;
+pub(crate) use hold::Hold;
 
 use crate::clock::{micros, timestamp_ms};
 use crate::connection::RouterConnector;
@@ -21,6 +23,7 @@ use crate::{Record, SendError, query};
 pub use completion::OutcomeReceiver;
 use failures::Failures;
 use futures::StreamExt;
+use hold::Gate;
 use inbox::RangeInbox;
 use inboxes::Inboxes;
 use parking_lot::Mutex;
@@ -373,6 +376,9 @@ impl Producer {
         }
         let inbox = &self.shared.inboxes[range];
         let mut queue = inbox.queue.lock();
+        if let Gate::Failed(error) = &queue.gate {
+            return Err(error.clone());
+        }
         if queue.closed {
             let detail = "the producer is closed";
             return Err(SendError::refused(ErrorCode::Unavailable, detail));

@@ -3,6 +3,7 @@
 use super::ProducerShared;
 use super::completion::{Completion, OutcomeReceiver, task_died};
 use super::diagnosis::Diagnosis;
+use super::hold::Gate;
 use super::traces::{self, ProduceSpans};
 use crate::clock::micros;
 use crate::connection::{DialNumber, Handover, RouterConnection, RouterConnector, RouterStream};
@@ -139,15 +140,19 @@ impl ProducerLoop {
             let inbox = &self.shared.inboxes[self.range as usize];
             let (mut queue, machine) = (inbox.queue.lock(), &self.runner.machine);
             let gathers_until = queue.records.gathers_until(now, machine.unanswered());
+            let is_open = matches!(queue.gate, Gate::Open);
             // With `stop_on_failure` the machine must see each failure, so it expires all batches.
-            if !self.shared.settings.stop_on_failure
-                && let Some(expired) = queue.records.take_expired(now)
-            {
+            let expires_here = !self.shared.settings.stop_on_failure || !is_open;
+            if let Some((failed, error)) = queue.take_failed(now) {
+                drop(queue);
+                self.complete(failed.waiters, failed.cost, Err(error));
+            } else if expires_here && let Some(expired) = queue.records.take_expired(now) {
                 drop(queue);
                 let detail = "the record expired behind older batches; the cluster is slow or down";
                 let error = SendError::retry(ErrorCode::DeadlineExceeded, detail);
                 self.complete(expired.waiters, expired.cost, Err(error));
-            } else if machine.room() > 0
+            } else if is_open
+                && machine.room() > 0
                 && gathers_until.is_none()
                 && let Some(batch) = queue.records.take(now)
             {

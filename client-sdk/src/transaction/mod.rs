@@ -1,5 +1,6 @@
 //! Transactions: the producer that writes them, and the handle that inspects them.
 
+mod additions;
 mod admin;
 mod open;
 mod producer;
@@ -40,7 +41,7 @@ async fn change(client: &Client, what: &str, request: TxnRequest) -> Result<(), 
         .map_err(Error::during(what))
 }
 
-/// Sends a request that adds ranges or offsets to a transaction. Any error counts as definite,
+/// Sends a request that adds offsets to a transaction. Any error counts as definite,
 /// because the transaction then cannot commit.
 async fn add(client: &Client, what: &str, request: TxnRequest) -> Result<(), Error> {
     let added = send(client, request).await.map_err(forwarded::definite);

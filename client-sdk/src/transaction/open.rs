@@ -1,11 +1,12 @@
 //! One open transaction: it registers each range with the coordinator before it writes there, and
 //! then commits or aborts.
 
+use super::additions::Additions;
 use super::{TransactionalProducer, add, change};
 use crate::error::require_range;
 use crate::{Error, Producer, Record, SendError, SendHandle};
-use futures::TryFutureExt;
-use futures::future::{try_join, try_join_all};
+use futures::future::{OptionFuture, try_join, try_join_all};
+use futures::{FutureExt, TryFutureExt};
 use seamlog_wire::txn::TxnRequest;
 use seamlog_wire::{Offset, WireError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,8 +17,10 @@ use std::collections::{BTreeMap, BTreeSet};
 #[must_use = "a dropped transaction aborts"]
 pub struct Transaction<'p> {
     owner: &'p mut TransactionalProducer,
-    /// The indices of the ranges that the coordinator has added, by topic.
+    /// The indices of the ranges that `additions` has got, by topic.
     added: BTreeMap<String, BTreeSet<u32>>,
+    /// `None` before the first record.
+    additions: Option<Additions>,
     /// The offsets to commit, by group and topic, and then by range index.
     offsets: BTreeMap<(String, String), BTreeMap<u32, Offset>>,
     /// A call has begun and has not succeeded.
@@ -29,18 +32,26 @@ impl<'p> Transaction<'p> {
         Transaction {
             owner,
             added: BTreeMap::new(),
+            additions: None,
             offsets: BTreeMap::new(),
             is_broken: false,
         }
     }
 
-    /// Queues a record as [`Producer::send`] does. The first record for each
-    /// range waits for the coordinator. The caller need not await the handle: the commit does.
+    /// Queues a record as [`Producer::send`] does. The record leaves when the coordinator knows
+    /// its range. The caller need not await the handle: the commit does.
+    ///
+    /// # Errors
+    /// Fails if the topic cannot be found, the producer refuses the record, or an earlier call has
+    /// failed. The handle and the commit report a refusal by the coordinator.
     pub async fn send(&mut self, topic: &str, record: Record) -> Result<SendHandle, Error> {
         self.write(topic, None, record).await
     }
 
     /// Like [`Self::send`], but writes to the range with index `range`, whatever the key says.
+    ///
+    /// # Errors
+    /// Those of `send`. Also fails if the topic has no such range.
     pub async fn send_to(
         &mut self,
         topic: &str,
@@ -64,8 +75,11 @@ impl<'p> Transaction<'p> {
     }
 
     /// Sends the offsets, waits for the acks of all records, and commits. Consumers get the records
-    /// soon afterwards. After a definite error the transaction aborts. After an
-    /// [indeterminate](Error::certainty) one it may have committed, as a whole.
+    /// soon afterwards.
+    ///
+    /// # Errors
+    /// After a definite error the transaction aborts. After an [indeterminate](Error::certainty)
+    /// one it may have committed, as a whole.
     pub async fn commit(mut self) -> Result<(), Error> {
         self.enter()?;
         self.offsets.retain(|_, of_topic| !of_topic.is_empty());
@@ -73,7 +87,9 @@ impl<'p> Transaction<'p> {
         let what = format!("commit a transaction of {:?}", self.owner.name().id);
         let flushes = Vec::from_iter(self.owner.producers.values().map(Producer::flush));
         let flushes = try_join_all(flushes).map_err(|error| not_written(&what, &error.last));
-        try_join(flushes, self.send_offsets()).await?;
+        let additions = OptionFuture::from(self.additions.take().map(Additions::finish));
+        // The coordinator would make a concurrent request for the offsets start again.
+        try_join(flushes, additions.then(|_| self.send_offsets())).await?;
         if self.owner.must_abort {
             let request = TxnRequest::Commit(self.owner.name());
             change(self.owner.client(), &what, request).await?;
@@ -98,6 +114,9 @@ impl<'p> Transaction<'p> {
     }
 
     /// Aborts, and waits until each of the transaction's ranges knows that.
+    ///
+    /// # Errors
+    /// Fails if no router answers, or the producer is fenced. The transaction never commits.
     pub async fn abort(self) -> Result<(), Error> {
         self.owner.abort().await
     }
@@ -114,12 +133,15 @@ impl<'p> Transaction<'p> {
         let what = || format!("write to {topic:?}, range {range}");
         if !self.added.get(topic).is_some_and(|it| it.contains(&range)) {
             require_range(topic, range, producer.ranges())?;
-            let to = self.owner.name();
-            let topic = topic.to_owned();
-            self.added.entry(topic.clone()).or_default().insert(range);
+            self.added
+                .entry(topic.to_owned())
+                .or_default()
+                .insert(range);
             self.owner.must_abort = true;
-            let request = TxnRequest::Add { to, topic, range };
-            add(self.owner.client(), &what(), request).await?;
+            let start = || Additions::start(self.owner.client().clone(), self.owner.name());
+            self.additions
+                .get_or_insert_with(start)
+                .push(producer.hold(range));
         }
         let queued = producer.send_to(range, record).await;
         self.is_broken = queued.is_err();

@@ -58,7 +58,10 @@ impl TransactionalBuilder {
     }
 
     /// Takes the transactional id over: fences its last producer, and aborts that producer's open
-    /// transaction. The id needs 1 to 255 bytes.
+    /// transaction.
+    ///
+    /// # Errors
+    /// Fails unless the id has 1 to 255 bytes, the client may write under it, and a router answers.
     pub async fn build(self) -> Result<TransactionalProducer, Error> {
         require_in(
             "the length of a transactional id",
@@ -137,6 +140,9 @@ pub struct TransactionalProducer {
 
 impl TransactionalProducer {
     /// Begins a transaction. First waits for the abort of one that has failed or was dropped.
+    ///
+    /// # Errors
+    /// Fails only if that abort does.
     pub async fn begin(&mut self) -> Result<Transaction<'_>, Error> {
         self.abort().await?;
         self.count += 1;
@@ -145,6 +151,9 @@ impl TransactionalProducer {
 
     /// Returns the offsets that `group` has committed in `topic`, by range index. Waits until no
     /// transaction can change them, so it also tells how a commit without an answer has ended.
+    ///
+    /// # Errors
+    /// Fails as [`Self::begin`] does, or if the client may not describe the group and the topic.
     pub async fn committed_offsets(
         &mut self,
         group: &str,

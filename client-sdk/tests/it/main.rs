@@ -18,3 +18,4 @@ mod pause;
 mod produce;
 mod refusals;
 mod seek;
+mod transactions;

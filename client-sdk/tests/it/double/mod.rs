@@ -6,6 +6,7 @@ mod log;
 mod metad;
 mod plan;
 mod router;
+mod transactions;
 
 pub use plan::{Failure, Fate, FaultPlan, FaultPoint, TailFate};
 

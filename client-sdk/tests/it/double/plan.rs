@@ -1,5 +1,6 @@
 //! The faults that a test can inject into the router and metad doubles.
 
+use super::transactions::Coordinator;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU32, AtomicU64};
@@ -98,6 +99,7 @@ pub struct FaultPlan {
     pub topic_id: AtomicU64,
     /// The batch size limit that routers announce and enforce.
     pub max_batch_bytes: AtomicU32,
+    pub coordinator: Coordinator,
 }
 
 impl Default for FaultPlan {
@@ -112,6 +114,7 @@ impl Default for FaultPlan {
             withheld: Mutex::default(),
             topic_id: AtomicU64::new(1),
             max_batch_bytes: AtomicU32::new(8 << 20),
+            coordinator: Coordinator::default(),
         }
     }
 }

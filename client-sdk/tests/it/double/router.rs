@@ -77,6 +77,14 @@ impl ServedStream {
             let frame = Frame::new(FromRouter::AdminAnswer).payload(Bytes::from(answer));
             return self.sender.send(frame).await.ok();
         }
+        if request == ToRouter::Transaction {
+            let answer = match self.plan.coordinator.answer(&first.payload).await {
+                Ok(answer) => Bytes::from(seamlog_wire::codec::store(&answer)),
+                Err(error) => return self.refuse(error).await,
+            };
+            let frame = Frame::new(FromRouter::AdminAnswer).payload(answer);
+            return self.sender.send(frame).await.ok();
+        }
         if let ToRouter::FindTopic { topic } = &request {
             self.pass(FaultPoint::Offsets).await?;
             let ranges = match router.groups.log(topic) {

@@ -2,6 +2,7 @@
 
 use super::Instance;
 use crate::codec;
+use crate::topic::MAX_NAME_LEN;
 use crate::{ErrorCode, Offset, WireError};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -89,6 +90,10 @@ pub enum TxnRequest {
         to: TransactionName,
         topic: String,
         range: u32,
+        /// Further ranges, each with its topic. A router that has added them answers
+        /// [`TxnAnswer::AddedAll`]. One of release 0.3.0 ignores them, and answers `Done`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        more: Vec<(String, u32)>,
     },
     /// Adds offsets of a group without members to a transaction, by range index.
     AddOffsets {
@@ -112,9 +117,14 @@ pub enum TxnAnswer {
     Started(Instance),
     /// The committed offsets, by range index.
     Offsets(Vec<(u32, Offset)>),
+    /// Answers only an `Add` with `more` ranges.
+    AddedAll,
 }
 
 impl TxnRequest {
+    /// An `Add` has room for this many ranges, however long the names of their topics are.
+    pub const MAX_ADDED_RANGES: usize = MAX_REQUEST_BYTES / (MAX_NAME_LEN + 16);
+
     /// Fails with `InvalidArgument` unless the SDK could have sent these bytes.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         let request = (bytes.len() <= MAX_REQUEST_BYTES).then(|| codec::load(bytes).ok());
@@ -122,5 +132,31 @@ impl TxnRequest {
             let detail = "the request about a transaction is malformed or too large";
             WireError::refused(ErrorCode::InvalidArgument, detail)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ProducerId;
+
+    #[test]
+    fn the_largest_add_fits_into_a_request() {
+        let topic = "t".repeat(MAX_NAME_LEN);
+        let id = ProducerId::of_principal("client", 1);
+        let request = TxnRequest::Add {
+            to: TransactionName {
+                id: "i".repeat(255),
+                by: Instance {
+                    id,
+                    epoch: i16::MAX,
+                },
+                count: u64::MAX,
+            },
+            more: vec![(topic.clone(), u32::MAX); TxnRequest::MAX_ADDED_RANGES - 1],
+            topic,
+            range: u32::MAX,
+        };
+        assert_eq!(TxnRequest::decode(&codec::store(&request)), Ok(request));
     }
 }

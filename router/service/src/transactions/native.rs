@@ -18,7 +18,7 @@ use seamlog_wire::{ErrorCode, Offset, WireError, codec};
 use std::sync::Arc;
 
 /// A decoded request takes at most this many times its bytes.
-const DECODED_EXPANSION: usize = 8;
+const DECODED_EXPANSION: usize = 16;
 
 impl TxnCoordinator {
     /// Takes an encoded [`TxnRequest`], and returns the encoded [`TxnAnswer`]. A change that fails
@@ -67,11 +67,24 @@ impl TxnCoordinator {
                 timeout_ms,
                 current,
             } => native(self.init(client, &id, timeout_ms, current).await?),
-            TxnRequest::Add { to, topic, range } => {
+            TxnRequest::Add {
+                to,
+                topic,
+                range,
+                more,
+            } => {
                 let mut added = Additions::default();
                 let origin = Origin::Counted(to.count);
                 added.add_range(client, &topic, range)?;
-                native(self.add(client, &to.id, to.by, origin, added).await?)
+                for (topic, range) in &more {
+                    added.add_range(client, topic, *range)?;
+                }
+                let done = native(self.add(client, &to.id, to.by, origin, added).await?)?;
+                Ok(if more.is_empty() {
+                    done
+                } else {
+                    TxnAnswer::AddedAll
+                })
             }
             TxnRequest::AddOffsets {
                 to,
