@@ -10,6 +10,7 @@ use crate::linger::LingerTimer;
 use crate::metrics::{ClientMetrics, Counters};
 use crate::producer::ProducerBuilder;
 use crate::query::RangeQuery;
+use crate::runtime_watch::RuntimeWatch;
 use crate::transaction::{TransactionalBuilder, Transactions};
 use seamlog_transport::clock::Clock;
 use seamlog_transport::cluster::KnownCluster;
@@ -26,9 +27,11 @@ use tokio::runtime::Handle;
 pub(crate) struct ClientShared {
     pub config: ClientConfig,
     pub tls: TlsMaterial,
+    /// The runtime on which a task reloads the certificate files.
+    reloads_on: parking_lot::Mutex<Option<RuntimeWatch>>,
     pub cluster: KnownCluster,
     /// The gRPC client for metad. `None` if the settings name no member.
-    pub meta: Option<MetaClient>,
+    meta: Option<MetaClient>,
     /// The connection for producers and queries. `None` if the settings name no router.
     connector: Option<Arc<RouterConnector>>,
     /// Wakes the tasks of all the client's producers when a batch has waited long enough.
@@ -42,6 +45,9 @@ pub(crate) struct ClientShared {
 
 /// A handle to a cluster. Cheap to clone. It reconnects after failures. It stays with the cluster
 /// that it reaches first, and refuses the services of any other.
+///
+/// A client may outlive the tokio runtime that has created it, and goes on in its caller's. Its
+/// producers and consumers end with their runtime, and their errors say so.
 ///
 /// ```
 /// # seamlog::example::run(async |_, topic| {
@@ -116,9 +122,6 @@ impl Client {
         let remedy = "create the client inside a tokio runtime";
         require(Handle::try_current().is_ok(), remedy)?;
         let tls = TlsMaterial::load(&config.tls)?;
-        // Reloaded certificates apply to new connections. The task ends when `tls` is no longer
-        // used.
-        CertWatch::start(&tls, &config.tls);
         let members = Vec::from_iter(config.metad.iter().map(|peer| MetaMember {
             name: peer.name.clone(),
             addr: peer.addr.clone(),
@@ -139,6 +142,7 @@ impl Client {
             connector: connector.transpose()?,
             config,
             tls,
+            reloads_on: Default::default(),
             cluster,
             meta,
             linger_timer: LingerTimer::default(),
@@ -146,7 +150,19 @@ impl Client {
             counters,
             for_members: Default::default(),
         });
-        Ok(Client { inner })
+        let client = Client { inner };
+        client.keep_reloading();
+        Ok(client)
+    }
+
+    /// Starts the task that reloads the certificate files, unless it runs. It ends with its
+    /// runtime, or when nothing uses the certificates any more.
+    fn keep_reloading(&self) {
+        let mut runtime = self.inner.reloads_on.lock();
+        if runtime.as_ref().is_none_or(RuntimeWatch::has_shut_down) {
+            CertWatch::start(&self.inner.tls, &self.config().tls);
+            *runtime = Some(RuntimeWatch::start());
+        }
     }
 
     /// Returns the settings with which the client was created.
@@ -221,8 +237,15 @@ impl Client {
         self.inner.counters.read()
     }
 
+    /// Returns the client of metad, unless the settings name no member.
+    pub(crate) fn meta(&self) -> Option<&MetaClient> {
+        self.keep_reloading();
+        self.inner.meta.as_ref()
+    }
+
     /// Returns the connector for producers and queries. Fails if the settings name no router.
     pub(crate) fn connector(&self) -> Result<&Arc<RouterConnector>, WireError> {
+        self.keep_reloading();
         let detail = "the settings name no router; add one";
         let missing = || WireError::refused(ErrorCode::InvalidArgument, detail);
         self.inner.connector.as_ref().ok_or_else(missing)

@@ -28,6 +28,7 @@ mod metrics;
 mod producer;
 mod query;
 mod record;
+mod runtime_watch;
 mod stall;
 mod transaction;
 

@@ -71,7 +71,7 @@ impl Admin {
     }
 
     fn meta(&self) -> Option<&MetaClient> {
-        self.client.inner.meta.as_ref()
+        self.client.meta()
     }
 
     /// Sends a request that changes nothing. `what` describes the request in errors.

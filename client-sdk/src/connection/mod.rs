@@ -7,6 +7,7 @@
 
 mod handover;
 mod moves;
+mod watched;
 
 pub(crate) use handover::Handover;
 
@@ -31,9 +32,8 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
+use watched::Watched;
 
-/// How often the client checks a connection for silence, unless it pings rarely.
-const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The default of `router_ping_ms`.
 const PING_MS: u64 = 500;
 /// The client leaves a router that has owed it an answer for this long.
@@ -361,25 +361,10 @@ impl RouterConnector {
             _ => SILENCE_PATIENCE,
         };
         let ping = Duration::from_millis(self.config.quic.keep_alive_ms);
-        seamlog_work::spawn(close_when_silent(Arc::downgrade(router), patience, ping));
+        let watched = Watched(Arc::downgrade(router));
+        seamlog_work::spawn(watched.close_when_silent(patience, ping));
         seamlog_work::spawn(moves::run(self.this.clone(), router.dial));
         before
-    }
-}
-
-/// Closes the connection when pings go unanswered, long before QUIC's idle timeout would.
-async fn close_when_silent(router: Weak<RouterConnection>, patience: Duration, ping: Duration) {
-    let mut watch = quic::SilenceWatch::default();
-    loop {
-        crate::stall::sleep(CHECK_INTERVAL.max(ping / 3)).await;
-        let router = router.upgrade();
-        let Some(router) = router.filter(|it| it.quic.close_reason().is_none()) else {
-            return;
-        };
-        if watch.is_silent(&router.quic.stats(), patience) {
-            tracing::warn!(router = %router.name, "leaving a silent router");
-            return quic::close(&router.quic, code::CANCELLED, "no answer to pings");
-        }
     }
 }
 

@@ -8,6 +8,7 @@ use crate::connection::RouterConnector;
 use crate::error::{ConsumeError, Error, require, require_range};
 use crate::metrics::Counters;
 use crate::query::{self, FoundTopic, RangeQuery};
+use crate::runtime_watch::RuntimeWatch;
 use futures::StreamExt;
 use futures::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use seamlog_sdk_core::tail::TailFailure;
@@ -77,6 +78,8 @@ pub(crate) struct TopicReader {
     pub(super) range_count: u32,
     /// Yields newer numbers of ranges, while the reader follows the whole topic.
     growth: Option<BoxStream<'static, u32>>,
+    /// The runtime of the first poll, whose timers the ranges hold.
+    runtime: Option<RuntimeWatch>,
 }
 
 impl fmt::Debug for TopicReader {
@@ -148,6 +151,7 @@ impl TopicReader {
             positions: Positions::default(),
             range_count: found.ranges,
             growth: None,
+            runtime: None,
         })
     }
 
@@ -190,6 +194,13 @@ impl TopicReader {
         self.aborts.remove(&range).inspect(AbortHandle::abort);
     }
 
+    fn stop(&mut self) {
+        self.ranges.clear();
+        self.growth = None;
+        self.runtime = None;
+        self.positions = Positions::default();
+    }
+
     /// Reads added ranges from their start, because all their records are newer than the reader.
     fn read_added_ranges(&mut self, cx: &mut Context<'_>) {
         while let Some(growth) = &mut self.growth
@@ -219,6 +230,18 @@ impl TopicReader {
         cx: &mut Context<'_>,
         mut skipped: impl FnMut(u32, Offset),
     ) -> Poll<Option<Result<BatchCursor, ConsumeError>>> {
+        if self
+            .runtime
+            .get_or_insert_with(RuntimeWatch::start)
+            .has_shut_down()
+        {
+            // A poll of those timers would panic.
+            let detail = "the consumer's runtime shut down; build a new consumer";
+            let error = WireError::refused(ErrorCode::Unavailable, detail);
+            let range = self.aborts.keys().next().copied().unwrap_or(0);
+            self.stop();
+            return Poll::Ready(Some(Err(ConsumeError::Refused { range, error })));
+        }
         self.read_added_ranges(cx);
         while let Some((range, event)) = ready!(self.ranges.poll_next_unpin(cx)) {
             let event = event.inspect(|event| self.positions.advance(range, event));
@@ -235,9 +258,7 @@ impl TopicReader {
                 Ok(ReadEvent::Lost { from, next }) => Err(ConsumeError::Lost { range, from, next }),
                 Ok(ReadEvent::NoCopy(error)) => Err(ConsumeError::NoCopy { range, error }),
                 Err(failure) => {
-                    self.ranges.clear();
-                    self.growth = None;
-                    self.positions = Positions::default();
+                    self.stop();
                     Err(consume_error(self.source.topic.to_string(), range, failure))
                 }
             }));

@@ -11,7 +11,7 @@ mod log;
 mod member_loop;
 mod ownership;
 mod rewind;
-mod thread;
+pub(crate) mod thread;
 mod upkeep;
 
 pub use admin::{Groups, ResetTo};

@@ -9,6 +9,9 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 use tokio::sync::oneshot;
 
+const TASK_DIED: &str =
+    "the producer's runtime shut down or its callback panicked; build a new producer";
+
 /// The outcome of a record from [`crate::Producer::submit_with_token`].
 #[derive(Clone, Debug)]
 pub struct Completion {
@@ -69,6 +72,10 @@ impl Future for SendHandle {
 
 /// Returns the error for the records that a range's task leaves without an outcome.
 pub(super) fn task_died() -> SendError {
-    let detail = "the producer's runtime shut down or its callback panicked";
-    SendError::unknown(ErrorCode::Unavailable, detail)
+    SendError::unknown(ErrorCode::Unavailable, TASK_DIED)
+}
+
+/// Returns the error for the records that come after a task has died.
+pub(super) fn task_is_gone() -> SendError {
+    SendError::refused(ErrorCode::Unavailable, TASK_DIED)
 }

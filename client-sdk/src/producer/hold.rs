@@ -1,6 +1,6 @@
 //! Keeps a range's records in the producer's buffer until a transaction has added that range.
 
-use super::completion::task_died;
+use super::completion::task_is_gone;
 use super::{Producer, ProducerShared};
 use crate::SendError;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ impl Drop for Hold {
             queue.gate = self
                 .next
                 .take()
-                .unwrap_or_else(|| Gate::Failed(task_died()));
+                .unwrap_or_else(|| Gate::Failed(task_is_gone()));
         }
         inbox.wake.notify_one();
     }

@@ -1,7 +1,7 @@
 //! The task that sends the batches of one range: the shell around a [`RangeProducer`].
 
 use super::ProducerShared;
-use super::completion::{Completion, OutcomeReceiver, task_died};
+use super::completion::{Completion, OutcomeReceiver, task_died, task_is_gone};
 use super::diagnosis::Diagnosis;
 use super::hold::Gate;
 use super::traces::{self, ProduceSpans};
@@ -434,6 +434,11 @@ impl ProducerLoop {
 impl Drop for ProducerLoop {
     fn drop(&mut self) {
         let inbox = &self.shared.inboxes[self.range as usize];
+        let mut queue = inbox.queue.lock();
+        if !queue.closed {
+            queue.gate = Gate::Failed(task_is_gone());
+        }
+        drop(queue);
         inbox.close();
         let left = std::iter::from_fn(|| inbox.queue.lock().records.take(Tick(0)));
         for batch in left {

@@ -160,9 +160,7 @@ impl<'p> Transaction<'p> {
 
 impl Drop for Transaction<'_> {
     fn drop(&mut self) {
-        if self.owner.must_abort {
-            self.owner.abort_soon();
-        }
+        self.owner.abort_soon();
     }
 }
 

@@ -5,15 +5,21 @@
 
 use super::{Transaction, ask, unexpected};
 use crate::error::require_in;
+use crate::group::thread;
 use crate::{Client, Compression, Error, Producer};
+use parking_lot::Mutex;
 use seamlog_wire::Offset;
 use seamlog_wire::txn::{Instance, TransactionName, TxnAnswer, TxnRequest};
 use std::collections::BTreeMap;
+use std::sync::mpsc;
 use std::time::Duration;
-use tokio::runtime::Handle;
 
 /// The first frame of a produce stream has room for an id of this length.
 const MAX_ID_BYTES: usize = 255;
+/// How long the drop of a producer waits for the abort of its transaction.
+const DROP_WAIT: Duration = Duration::from_secs(2);
+/// The default of `router_ping_ms` for the connection of such aborts, which is mostly idle.
+const ABORT_PING_MS: u64 = 3_000;
 
 /// Configures a [`TransactionalProducer`].
 ///
@@ -74,7 +80,7 @@ impl TransactionalBuilder {
             count: 0,
             must_abort: false,
             producers: BTreeMap::new(),
-            runtime: Handle::current(),
+            aborting: None,
         })
     }
 
@@ -102,6 +108,9 @@ impl TransactionalBuilder {
 ///
 /// After an error, drop the transaction and begin the next one. After `ProducerFenced` from
 /// [`Self::begin`], another producer has the id, or a transaction has timed out.
+///
+/// A dropped transaction aborts in the background. Dropping the producer blocks for up to 2 s until
+/// that is done, because the process may end next. [`Transaction::abort`] waits without blocking.
 ///
 /// ```
 /// # seamlog::example::run(async |client, topic| {
@@ -134,8 +143,9 @@ pub struct TransactionalProducer {
     pub(super) must_abort: bool,
     /// The producers of `instance`, by topic.
     pub(super) producers: BTreeMap<String, Producer>,
-    /// Runs the abort of a dropped transaction.
-    runtime: Handle,
+    /// Disconnects when the background abort of the last transaction has ended. The lock only
+    /// makes the producer `Sync`.
+    aborting: Option<Mutex<mpsc::Receiver<()>>>,
 }
 
 impl TransactionalProducer {
@@ -146,6 +156,7 @@ impl TransactionalProducer {
     pub async fn begin(&mut self) -> Result<Transaction<'_>, Error> {
         self.abort().await?;
         self.count += 1;
+        self.aborting = None;
         Ok(Transaction::new(self))
     }
 
@@ -216,14 +227,40 @@ impl TransactionalProducer {
     }
 
     /// Starts [`Self::abort`] in the background, so that readers need not wait for the next call.
-    pub(super) fn abort_soon(&self) {
-        let settings = self.settings.clone();
+    /// It runs on the SDK's thread, because the application's runtime may be about to end.
+    pub(super) fn abort_soon(&mut self) {
+        if !self.must_abort || self.aborting.is_some() {
+            return;
+        }
+        let mut settings = self.settings.clone();
         let instance = self.instance;
-        let _entered = self.runtime.enter();
-        seamlog_work::spawn(async move {
-            if let Err(error) = settings.init(Some(instance)).await {
+        let (running, ended) = mpsc::channel();
+        self.aborting = Some(Mutex::new(ended));
+        thread::RUNTIME.spawn(seamlog_work::task(async move {
+            let abort = async {
+                settings.client = thread::client_for(&settings.client, ABORT_PING_MS)?;
+                settings.init(Some(instance)).await
+            };
+            if let Err(error) = abort.await {
                 tracing::debug!(%error, "cannot abort a dropped transaction; it will time out");
             }
-        });
+            drop(running);
+        }));
+    }
+}
+
+impl Drop for TransactionalProducer {
+    fn drop(&mut self) {
+        // The application may have leaked its transaction.
+        self.abort_soon();
+        if let Some(ended) = self.aborting.take().filter(|_| self.must_abort)
+            && ended.into_inner().recv_timeout(DROP_WAIT) == Err(mpsc::RecvTimeoutError::Timeout)
+        {
+            let id = &self.settings.id;
+            tracing::warn!(
+                id,
+                "a dropped transaction is not aborted yet; readers may wait for it"
+            );
+        }
     }
 }

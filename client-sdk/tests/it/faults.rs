@@ -289,7 +289,8 @@ async fn a_producer_whose_runtime_has_shut_down_refuses_records() {
     let error = in_time(producer.submit(Record::new("a")))
         .await
         .unwrap_err();
-    assert_eq!(error.code, ErrorCode::Unavailable, "{error}");
+    assert_failed(&error, ErrorCode::Unavailable, Definite);
+    assert!(error.detail.contains("runtime shut down"), "{error}");
     in_time(producer.flush()).await.unwrap_err();
     in_time(producer.close()).await.unwrap();
     assert_eq!(producer.buffered_bytes(), 0);

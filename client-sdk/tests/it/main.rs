@@ -17,5 +17,6 @@ mod helpers;
 mod pause;
 mod produce;
 mod refusals;
+mod runtimes;
 mod seek;
 mod transactions;

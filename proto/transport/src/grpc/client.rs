@@ -6,8 +6,10 @@ use crate::tcp::TlsDialer;
 use crate::tls::TlsMaterial;
 use hyper_util::rt::TokioIo;
 use rustls_pki_types::ServerName;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint, Uri};
+use tower::Service;
 
 /// Creates a channel to `addr` (`host:port`), whose certificate must carry `server_name` and the
 /// role `metad`. Calls fail with `Unavailable` while it cannot connect, and each call tries again.
@@ -44,4 +46,13 @@ pub fn channel(
         async move { dialer.dial().await.map(TokioIo::new) }
     });
     Ok(endpoint.connect_with_connector_lazy(connector))
+}
+
+/// Whether the channel's task has ended, as it does with the tokio runtime that has created it.
+/// All calls on such a channel fail.
+pub fn has_lost_its_runtime(channel: &Channel) -> bool {
+    let ready = channel
+        .clone()
+        .poll_ready(&mut Context::from_waker(Waker::noop()));
+    matches!(ready, Poll::Ready(Err(_)))
 }

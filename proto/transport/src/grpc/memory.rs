@@ -110,6 +110,11 @@ pub struct Channel {
     connection: Arc<Mutex<Option<Connection>>>,
 }
 
+/// Returns false, because a simulated channel has no task.
+pub fn has_lost_its_runtime(_: &Channel) -> bool {
+    false
+}
+
 /// Creates a channel to `addr`. Never fails in the simulator.
 pub fn channel(
     addr: &str,

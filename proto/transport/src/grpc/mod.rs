@@ -17,9 +17,9 @@ mod server;
 pub use config::{GrpcConfig, MAX_MESSAGE_BYTES};
 pub use error::{ChannelError, GrpcError, NoConnection, root_cause};
 #[cfg(feature = "sim")]
-pub use memory::{Channel, GrpcServer, channel};
+pub use memory::{Channel, GrpcServer, channel, has_lost_its_runtime};
 pub use peer::{Peer, authorize, peer};
 #[cfg(all(feature = "grpc-server", not(feature = "sim")))]
 pub use server::GrpcServer;
 #[cfg(not(feature = "sim"))]
-pub use {client::channel, tonic::transport::Channel};
+pub use {client::channel, client::has_lost_its_runtime, tonic::transport::Channel};

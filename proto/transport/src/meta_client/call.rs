@@ -155,7 +155,7 @@ impl MetaClient {
         let mut busy = None;
         while Instant::now() < deadline {
             let until = deadline.min(Instant::now() + config.attempt_timeout());
-            let answer = attempt(members.get(rotation.at).channel.clone());
+            let answer = attempt(members.channel(rotation.at));
             let answer = tokio::select! {
                 biased;
                 answer = tokio::time::timeout_at(until, answer) => answer,

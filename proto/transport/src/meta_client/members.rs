@@ -5,7 +5,7 @@ use super::level::LevelRefusal;
 use super::seen::Seen;
 use crate::cluster::KnownCluster;
 use crate::grpc::Channel;
-use crate::grpc::{ChannelError, GrpcConfig, channel};
+use crate::grpc::{ChannelError, GrpcConfig, channel, has_lost_its_runtime};
 use crate::tls::TlsMaterial;
 use parking_lot::Mutex;
 use seamlog_wire::members::MemberAddr;
@@ -24,7 +24,7 @@ pub const MEMBERS_KEY: &str = "seam-members";
 pub(super) struct MemberChannel {
     pub name: String,
     pub addr: String,
-    pub channel: Channel,
+    channel: Channel,
 }
 
 impl MemberChannel {
@@ -107,6 +107,19 @@ impl Members {
     pub fn get(&self, at: usize) -> Arc<MemberChannel> {
         let all = self.all.lock();
         all[at % all.len()].clone()
+    }
+
+    /// Returns the channel to the member at index `at`. Replaces one that has lost its runtime,
+    /// because an application may use its client on one runtime after another.
+    pub fn channel(&self, at: usize) -> Channel {
+        let mut all = self.all.lock();
+        let at = at % all.len();
+        let member = &mut all[at];
+        if has_lost_its_runtime(&member.channel) {
+            *member = MemberChannel::new(&member.name, &member.addr, &self.tls, &self.grpc)
+                .expect("the name and the address have given a channel before");
+        }
+        member.channel.clone()
     }
 
     pub fn leader(&self) -> Option<usize> {

@@ -172,7 +172,7 @@ impl WatchLoop {
 
     /// Opens a stream at member `at`.
     fn open_at(&self, at: usize) -> impl Future<Output = Result<MemberStream, Status>> + use<> {
-        let mut client = metadata(self.members.get(at).channel.clone());
+        let mut client = metadata(self.members.channel(at));
         let request = WatchRequest {
             after_version: self.version,
             who: self.who.clone(),
