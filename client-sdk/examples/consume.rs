@@ -5,7 +5,7 @@
 //! cargo run --example consume
 //! ```
 //!
-//! It reads the client file that `SEAM_CONFIG` names, or else `.seam/client.toml`.
+//! It finds the cluster as `seam` does: by `SEAM_CONFIG`, `SEAM_ROUTERS` or `.seam/client.toml`.
 
 use seamlog::{Client, ClientConfig, ReadFrom};
 
@@ -13,8 +13,7 @@ const TOPIC: &str = "example-orders";
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
-    let client = Client::connect(ClientConfig::load(file)?).await?;
+    let client = Client::connect(ClientConfig::from_env()?).await?;
 
     // Without `follow(false)`, the consumer would wait for new records at the end.
     let builder = client.consumer(TOPIC).from(ReadFrom::Earliest);

@@ -6,7 +6,7 @@
 //! cargo run --example exactly_once
 //! ```
 //!
-//! It reads the client file that `SEAM_CONFIG` names, or else `.seam/client.toml`.
+//! It finds the cluster as `seam` does: by `SEAM_CONFIG`, `SEAM_ROUTERS` or `.seam/client.toml`.
 
 use futures::StreamExt;
 use seamlog::{Client, ClientConfig, ReadFrom, Record, TopicOptions};
@@ -20,8 +20,7 @@ const RECORDS_PER_TRANSACTION: usize = 100;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
-    let client = Client::connect(ClientConfig::load(file)?).await?;
+    let client = Client::connect(ClientConfig::from_env()?).await?;
     client
         .admin()
         .create_topic_if_missing(OUTPUT, TopicOptions::default())

@@ -5,7 +5,7 @@
 //! cargo run --example group
 //! ```
 //!
-//! It reads the client file that `SEAM_CONFIG` names, or else `.seam/client.toml`.
+//! It finds the cluster as `seam` does: by `SEAM_CONFIG`, `SEAM_ROUTERS` or `.seam/client.toml`.
 
 use seamlog::{Client, ClientConfig, GroupAdminError};
 use std::time::Duration;
@@ -15,8 +15,7 @@ const GROUP: &str = "example-billing";
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
-    let client = Client::connect(ClientConfig::load(file)?).await?;
+    let client = Client::connect(ClientConfig::from_env()?).await?;
     let mut member = client.consumer(TOPIC).group(GROUP).build().await?;
 
     // A record counts as processed when we ask for the next one, and the member then commits it in

@@ -5,7 +5,7 @@
 //! cargo run --example produce
 //! ```
 //!
-//! It reads the client file that `SEAM_CONFIG` names, or else `.seam/client.toml`.
+//! It finds the cluster as `seam` does: by `SEAM_CONFIG`, `SEAM_ROUTERS` or `.seam/client.toml`.
 
 use seamlog::{Ack, Client, ClientConfig, Record, TopicOptions};
 
@@ -13,8 +13,7 @@ const TOPIC: &str = "example-orders";
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
-    let client = Client::connect(ClientConfig::load(file)?).await?;
+    let client = Client::connect(ClientConfig::from_env()?).await?;
     let options = TopicOptions {
         ranges: Some(2),
         ..TopicOptions::default()

@@ -78,7 +78,7 @@ impl fmt::Debug for Client {
 }
 
 /// The ends of a range.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Offsets {
     /// The log start: the first offset that the range still has.
     pub earliest: Offset,
@@ -121,7 +121,7 @@ impl Client {
         config.validate()?;
         let remedy = "create the client inside a tokio runtime";
         require(Handle::try_current().is_ok(), remedy)?;
-        let tls = TlsMaterial::load(&config.tls)?;
+        let tls = config.tls.load()?;
         let members = Vec::from_iter(config.metad.iter().map(|peer| MetaMember {
             name: peer.name.clone(),
             addr: peer.addr.clone(),
@@ -159,8 +159,10 @@ impl Client {
     /// runtime, or when nothing uses the certificates any more.
     fn keep_reloading(&self) {
         let mut runtime = self.inner.reloads_on.lock();
-        if runtime.as_ref().is_none_or(RuntimeWatch::has_shut_down) {
-            CertWatch::start(&self.inner.tls, &self.config().tls);
+        if let Some(files) = self.config().tls.files()
+            && runtime.as_ref().is_none_or(RuntimeWatch::has_shut_down)
+        {
+            CertWatch::start(&self.inner.tls, files);
             *runtime = Some(RuntimeWatch::start());
         }
     }

@@ -6,7 +6,7 @@
 //! a write may have taken effect.
 //!
 //! In the examples, `client` is a [`Client`], and `topic` names a topic whose only range holds the
-//! values `a`, `b` and `c`. The crate's folder `examples` has four whole programs.
+//! values `a`, `b` and `c`. The crate's folder `examples` has whole programs.
 //!
 //! The crate `seamlog-sdk-core` makes the decisions; this crate does the I/O.
 
@@ -38,7 +38,7 @@ pub use admin::{
     SegmentStatus, Status, TopicInfo,
 };
 pub use client::{Client, Offsets};
-pub use config::{ClientConfig, DevConfig, Peer};
+pub use config::{Certificates, ClientConfig, ClientConfigBuilder, DevConfig, Peer};
 pub use consumer::{BatchConsumer, ConsumedBatch, Consumer, ConsumerBuilder, ReadFrom};
 pub use error::{ConsumeError, Error, GroupAdminError};
 pub use group::{
@@ -74,8 +74,8 @@ pub use seamlog_sdk_core::{Record, SendError};
 #[doc(hidden)]
 pub type ProducerCore = seamlog_sdk_core::producer::RangeProducer<producer::OutcomeReceiver>;
 pub use record::{Ack, ConsumedRecord};
-pub use seamlog_transport::TlsPaths;
 pub use seamlog_transport::quic::QuicConfig;
+pub use seamlog_transport::{TlsPaths, TlsPem};
 /// Sets up logs and traces from environment variables, for programs without a tracer provider.
 /// The export of traces needs the feature `otlp`.
 ///
@@ -126,6 +126,7 @@ pub mod policy {
 /// Compiles the Rust examples of these pages as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
+#[doc = include_str!("../../docs/guides/connect.md")]
 #[doc = include_str!("../../docs/guides/produce.md")]
 #[doc = include_str!("../../docs/guides/consume.md")]
 #[doc = include_str!("../../docs/guides/transactions.md")]

@@ -2,7 +2,7 @@
 
 use crate::double::{Cluster, TOPIC};
 use crate::helpers::*;
-use seamlog::{Client, ClientConfig, ErrorCode};
+use seamlog::{Client, ClientConfig, ErrorCode, TlsPem};
 use seamlog_transport::Role;
 use seamlog_transport::pki::DevCa;
 
@@ -63,4 +63,46 @@ fn a_client_outside_a_runtime_is_an_error() {
     let cluster = runtime.block_on(Cluster::start(1, 1));
     let error = Client::new(cluster.config()).unwrap_err().to_string();
     assert!(error.contains("inside a tokio runtime"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_from_memory_need_no_file_and_show_in_no_text() {
+    let cluster = Cluster::start(1, 1).await;
+    let files = cluster.ca.paths("client");
+    let read = |path| std::fs::read_to_string(path).unwrap();
+    let [ca, cert, key] = [&files.ca, &files.cert, &files.key].map(read);
+    std::fs::remove_file(&files.key).unwrap();
+    let with_key = |key: &str| {
+        ClientConfig::builder(TlsPem::new(&*ca, &*cert, key))
+            .router(&cluster.config().routers[0].addr)
+            .metad("metad-1", cluster.metad.to_string())
+            .connect_timeout(PATIENCE)
+            .build()
+    };
+    let client = Client::connect(with_key(&key)).await.unwrap();
+    write(&start_producer(client.producer(TOPIC)).await, "x")
+        .await
+        .unwrap();
+    let mut member = client.consumer(TOPIC).group("g").build().await.unwrap();
+    assert_eq!(
+        in_time(member.next())
+            .await
+            .unwrap()
+            .unwrap()
+            .value
+            .unwrap(),
+        "x"
+    );
+
+    // A store of secrets may have replaced the line breaks.
+    let error = Client::new(with_key(&key.replace('\n', " "))).unwrap_err();
+    assert!(error.to_string().contains("`key` in memory"), "{error}");
+    let shown = format!("{client:?} {error} {error:?}");
+    let secret = &key.lines().nth(2).unwrap()[..16];
+    let as_numbers = format!("{:?}", secret.as_bytes());
+    assert!(!shown.contains(secret), "{shown}");
+    assert!(
+        !shown.contains(as_numbers.trim_matches(['[', ']'])),
+        "{shown}"
+    );
 }

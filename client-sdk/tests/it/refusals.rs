@@ -43,12 +43,13 @@ async fn a_certificate_from_another_ca_is_not_authorized() {
     other.issue("client", Role::Client).unwrap();
     // The client finds out before dialing that its own CA did not sign its certificate.
     let mut config = cluster.config();
-    config.tls.cert = other.paths("client").cert;
-    config.tls.key = other.paths("client").key;
+    let mut mixed = other.paths("client");
+    mixed.ca = cluster.ca.ca_cert();
+    config.tls = mixed.into();
     assert!(matches!(Client::new(config), Err(Error::Tls(_))));
     // If the client also trusts only the other CA, the handshake fails.
     let mut config = cluster.config();
-    config.tls = other.paths("client");
+    config.tls = other.paths("client").into();
     let client = Client::new(config).unwrap();
     let error = client.offsets(TOPIC, 0).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::NotAuthorized), "{error}");
@@ -71,10 +72,12 @@ async fn one_router_that_rejects_the_certificate_is_skipped() {
         quic::endpoint("127.0.0.1:0".parse().unwrap(), &tls, &QuicConfig::default()).unwrap();
     let _accepting = Acceptor::new(strange.clone(), Duration::from_secs(5));
     let mut config = cluster.config();
-    config.tls.ca = cluster.dir.path().join("both.crt");
+    let mut files = cluster.ca.paths("client");
+    files.ca = cluster.dir.path().join("both.crt");
     let both =
         [cluster.ca.ca_cert(), other.ca_cert()].map(|path| std::fs::read_to_string(path).unwrap());
-    std::fs::write(&config.tls.ca, both.concat()).unwrap();
+    std::fs::write(&files.ca, both.concat()).unwrap();
+    config.tls = files.into();
     let addr = strange.local_addr().unwrap();
     config.routers.push(peer("router-9", addr));
     // Each client starts with a random router.
@@ -100,13 +103,15 @@ async fn administration_without_trust_fails_at_once() {
     let other = DevCa::create(cluster.dir.path().join("other")).unwrap();
     other.issue("client", Role::Client).unwrap();
     let mut distrusting = cluster.config();
-    distrusting.tls = other.paths("client");
+    distrusting.tls = other.paths("client").into();
     // This client trusts both CAs, but metad does not know the CA that signed its certificate.
     let mut distrusted = distrusting.clone();
-    distrusted.tls.ca = cluster.dir.path().join("both.crt");
+    let mut files = other.paths("client");
+    files.ca = cluster.dir.path().join("both.crt");
     let both =
         [cluster.ca.ca_cert(), other.ca_cert()].map(|path| std::fs::read_to_string(path).unwrap());
-    std::fs::write(&distrusted.tls.ca, both.concat()).unwrap();
+    std::fs::write(&files.ca, both.concat()).unwrap();
+    distrusted.tls = files.into();
     let refused = "our certificate was refused";
     for (mut config, remedy) in [(distrusting, "check the CA"), (distrusted, refused)] {
         config.request_timeout_ms = 600_000;
@@ -158,7 +163,7 @@ async fn settings_that_cannot_work_are_refused_at_once() {
     nobody.routers.clear();
     assert!(matches!(Client::new(nobody), Err(Error::NoPeers(_))));
     let mut no_file = good.clone();
-    no_file.tls.cert = cluster.dir.path().join("absent.crt");
+    no_file.tls = cluster.ca.paths("absent").into();
     let error = Client::new(no_file).unwrap_err().to_string();
     assert!(error.contains("absent.crt"), "{error}");
     // Admin calls need no router, but a producer does.

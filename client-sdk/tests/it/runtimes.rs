@@ -91,7 +91,7 @@ fn a_client_reloads_its_certificates_on_a_later_runtime() {
     let other = DevCa::create(cluster.dir.path().join("other")).unwrap();
     let files = other.issue("client", Role::Client).unwrap();
     let mut config = cluster.config();
-    config.tls = files.clone();
+    config.tls = files.clone().into();
     let client = own_runtime().block_on(async { Client::new(config).unwrap() });
     let good = cluster.ca.paths("client");
     for (from, to) in [

@@ -119,7 +119,9 @@ async fn add_neighbour(
     change_acls(&target.client.admin(), &[acl], PolicyChange::AddAcl).await?;
     let mut config = lab.client_config()?;
     let name = NEIGHBOUR.trim_start_matches("User:CN=");
-    config.tls = DevCa::load(lab.pki_dir())?.issue(name, Role::Client)?;
+    config.tls = DevCa::load(lab.pki_dir())?
+        .issue(name, Role::Client)?
+        .into();
     config.metad.clear();
     let topology = lab.topology()?;
     let mut ports = topology.kafka_addrs();

@@ -52,4 +52,4 @@ pub mod tls;
 pub use crypto::{install_default, provider};
 pub use identity::IdentityError;
 pub use seamlog_wire::access::{Principal, Role};
-pub use tls::{CertWatch, TlsError, TlsMaterial, TlsPaths};
+pub use tls::{CertWatch, TlsError, TlsMaterial, TlsPaths, TlsPem};

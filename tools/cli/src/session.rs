@@ -1,4 +1,4 @@
-//! Creates the SDK client from the config file, and waits for the cluster to answer.
+//! Creates the SDK client from its settings, and waits for the cluster to answer.
 
 use crate::dev;
 use crate::global::{DEFAULT_CONFIG, Global};
@@ -11,12 +11,11 @@ use std::time::Duration;
 /// `--wait` raises the time limit of a single request up to this.
 const REQUEST_MAX: Duration = Duration::from_secs(3_600);
 
-/// Loads the config file and the certificates and creates a client, which connects on first use.
-///
-/// If the config names a local cluster in another network namespace, this function restarts the
-/// whole command in that namespace.
-pub fn open(global: &Global) -> Result<Client> {
-    if !global.config.exists() {
+/// Reads the environment as an application does, unless `--config` names another file.
+pub fn settings(global: &Global) -> Result<ClientConfig> {
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+    let is_flag = global.config != variable("SEAM_CONFIG").unwrap_or(DEFAULT_CONFIG.into());
+    if !global.config.exists() && (is_flag || variable("SEAM_ROUTERS").is_none()) {
         let start = if global.config == Path::new(DEFAULT_CONFIG) {
             "start a local cluster with `seam dev up`, or set --config or SEAM_CONFIG"
         } else {
@@ -24,7 +23,18 @@ pub fn open(global: &Global) -> Result<Client> {
         };
         bail!("there is no {}: {start}", global.config.display());
     }
-    let mut config = ClientConfig::load(&global.config)?;
+    Ok(match is_flag {
+        true => ClientConfig::load(&global.config)?,
+        false => ClientConfig::from_env()?,
+    })
+}
+
+/// Loads the settings and the certificates and creates a client, which connects on first use.
+///
+/// If the config names a local cluster in another network namespace, this function restarts the
+/// whole command in that namespace.
+pub fn open(global: &Global) -> Result<Client> {
+    let mut config = settings(global)?;
     dev::enter_network(&config)?;
     if let Some(wait) = global.wait {
         config.request_timeout_ms = config

@@ -45,7 +45,7 @@ impl Lab {
         let mut config = self.client_config()?;
         config.request_timeout_ms = REQUEST_TIMEOUT.as_millis() as u64;
         Ok(Probe {
-            tls: TlsMaterial::load(&config.tls)?,
+            tls: TlsMaterial::load(config.tls.files().expect("a lab has files"))?,
             client: Client::new(config)?,
             members: self.select("metad")?,
             is_on_etcd: self.topology()?.etcd.is_some(),

@@ -146,7 +146,7 @@ fn the_files_hold_what_the_services_ask_for() -> Result<()> {
     }
     let client = seamlog::ClientConfig::load(lab.client_file())?;
     assert_eq!(client, lab.client_config()?);
-    seamlog_transport::TlsMaterial::load(&client.tls)?;
+    seamlog_transport::TlsMaterial::load(client.tls.files().expect("it names files"))?;
     assert_eq!(client.routers.len(), 3);
     let rtt_file = client.dev.and_then(|dev| dev.metad_rtt_file);
     assert_eq!(rtt_file, Some(lab.rtt_file()));

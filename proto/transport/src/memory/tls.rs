@@ -5,7 +5,7 @@ mod settings;
 
 use crate::{Principal, Role};
 use rustls_pki_types::CertificateDer;
-pub use settings::{ClientCert, DEFAULT_CRL, Distrust, TlsError, TlsPaths};
+pub use settings::{ClientCert, DEFAULT_CRL, Distrust, TlsError, TlsPaths, TlsPem};
 
 #[derive(Clone)]
 pub struct TlsMaterial(Principal);
@@ -24,6 +24,11 @@ impl TlsMaterial {
             role,
             user,
         }))
+    }
+
+    /// Fails, because a simulated process has no key.
+    pub fn parse(_: &TlsPem) -> Result<TlsMaterial, TlsError> {
+        Err(rustls::Error::General("the simulator has no TLS".to_owned()).into())
     }
 
     pub fn load_foreign(paths: &TlsPaths) -> Result<TlsMaterial, TlsError> {

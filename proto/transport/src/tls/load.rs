@@ -1,36 +1,36 @@
 //! Reads, parses and checks the PEM files of a process.
 
 use super::trust::{Side, Trust, server_name};
-use super::{Distrust, TlsError, TlsPaths};
+use super::{Distrust, TlsError, TlsPaths, TlsPem};
 use crate::crypto::provider;
 use crate::identity::principal_of;
 use crate::{Principal, Role};
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::sign::CertifiedKey;
-use rustls_pki_types::pem::PemObject;
-use std::path::Path;
+use rustls_pki_types::pem::{self, PemObject};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// The raw contents of the files.
-#[derive(Clone, PartialEq, Eq)]
-pub(super) struct PemFiles {
-    pub ca: Vec<u8>,
-    cert: Vec<u8>,
-    pub key: Vec<u8>,
-    pub crl: Option<Vec<u8>>,
-    pub client_ca: Option<Vec<u8>>,
-}
+impl TlsPem {
+    /// Returns the words by which errors name these texts, in place of paths.
+    pub(super) fn labels(&self) -> TlsPaths {
+        let label = |field: &str| PathBuf::from(format!("`{field}` in memory"));
+        TlsPaths {
+            crl: Some(label("crl")),
+            client_ca: self.client_ca.as_ref().map(|_| label("client_ca")),
+            ..TlsPaths::new(label("ca"), label("cert"), label("key"))
+        }
+    }
 
-impl PemFiles {
-    pub fn read(paths: &TlsPaths) -> Result<PemFiles, TlsError> {
+    pub(super) fn read(paths: &TlsPaths) -> Result<TlsPem, TlsError> {
         let read = |path: &Path| {
             std::fs::read(path).map_err(|error| TlsError::Read(path.to_owned(), error.to_string()))
         };
         let crl = paths.crl_file();
         let has_crl = paths.crl.is_some() || crl.try_exists().unwrap_or(true);
-        Ok(PemFiles {
+        Ok(TlsPem {
             ca: read(&paths.ca)?,
             cert: read(&paths.cert)?,
             key: read(&paths.key)?,
@@ -43,7 +43,7 @@ impl PemFiles {
 /// What a handshake needs: this process's certificate, and the verifiers for those of peers.
 pub(super) struct Credentials {
     /// The contents that the other fields were parsed from.
-    pub files: PemFiles,
+    pub files: TlsPem,
     /// The name and role in this process's certificate.
     pub principal: Principal,
     /// This process's certificate chain with its private key.
@@ -58,12 +58,12 @@ pub(super) struct Credentials {
 impl Credentials {
     /// Parses `files`, and checks that the key fits the certificate and that this names a role.
     /// `paths` serves only for error messages.
-    pub fn parse(paths: &TlsPaths, files: PemFiles) -> Result<Credentials, TlsError> {
+    pub fn parse(paths: &TlsPaths, files: TlsPem) -> Result<Credentials, TlsError> {
         Credentials::parse_as(paths, files, false)
     }
 
     /// Like `parse`, for a certificate that needs no role. Fails if it has expired.
-    pub fn parse_foreign(paths: &TlsPaths, files: PemFiles) -> Result<Credentials, TlsError> {
+    pub fn parse_foreign(paths: &TlsPaths, files: TlsPem) -> Result<Credentials, TlsError> {
         let parsed = Credentials::parse_as(paths, files, true)?;
         if parsed.seconds_left() < 0 {
             return Err(TlsError::Expired(paths.cert.clone()));
@@ -73,7 +73,7 @@ impl Credentials {
 
     fn parse_as(
         paths: &TlsPaths,
-        files: PemFiles,
+        files: TlsPem,
         is_foreign: bool,
     ) -> Result<Credentials, TlsError> {
         let TlsPaths { cert, key, .. } = paths.clone();
@@ -85,7 +85,11 @@ impl Credentials {
             expires_at = expires_at.min(link.validity().not_after.timestamp());
         }
         let bad_key = |why: &dyn ToString| TlsError::BadKey(key.clone(), why.to_string());
-        let private = PrivateKeyDer::from_pem_slice(&files.key).map_err(|why| bad_key(&why))?;
+        let private = PrivateKeyDer::from_pem_slice(&files.key).map_err(|why| match why {
+            pem::Error::NoItemsFound => bad_key(&why),
+            // The parser's other errors quote the text, which is secret.
+            _ => bad_key(&"its PEM is malformed; check its line breaks"),
+        })?;
         let pair = CertifiedKey::from_der(chain.clone(), private, &provider());
         let pair = pair.map_err(|why| match why {
             rustls::Error::General(why) => bad_key(&why),

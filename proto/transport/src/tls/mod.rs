@@ -12,7 +12,7 @@ mod trust;
 mod watch;
 
 pub use lease::Lease;
-pub use settings::{ClientCert, DEFAULT_CRL, Distrust, TlsError, TlsPaths};
+pub use settings::{ClientCert, DEFAULT_CRL, Distrust, TlsError, TlsPaths, TlsPem};
 pub(crate) use trust::Side;
 pub use watch::CertWatch;
 
@@ -20,7 +20,7 @@ use crate::Principal;
 use crate::crypto::{provider, provider_with_tls12};
 use arc_swap::ArcSwap;
 use current::Current;
-use load::{Credentials, PemFiles};
+use load::Credentials;
 use rustls::pki_types::CertificateDer;
 use rustls::server::NoServerSessionStorage;
 use rustls::{ClientConfig, ServerConfig, version};
@@ -52,19 +52,25 @@ impl TlsMaterial {
     /// Loads the files, and checks that the key fits the certificate, that the CA accepts the
     /// certificate today, and that it names a role. A process that peers would reject fails here.
     pub fn load(paths: &TlsPaths) -> Result<TlsMaterial, TlsError> {
-        TlsMaterial::of(Credentials::parse(paths, PemFiles::read(paths)?)?.trusted(paths)?)
+        TlsMaterial::of(Credentials::parse(paths, TlsPem::read(paths)?)?.trusted(paths)?)
+    }
+
+    /// Like `load`, for certificates in memory.
+    pub fn parse(pem: &TlsPem) -> Result<TlsMaterial, TlsError> {
+        let labels = pem.labels();
+        TlsMaterial::of(Credentials::parse(&labels, pem.clone())?.trusted(&labels)?)
     }
 
     /// Like `load`, but accepts a certificate that has expired or that another CA has signed. Peers
     /// are verified as usual.
     pub fn load_untrusted(paths: &TlsPaths) -> Result<TlsMaterial, TlsError> {
-        TlsMaterial::of(Credentials::parse(paths, PemFiles::read(paths)?)?)
+        TlsMaterial::of(Credentials::parse(paths, TlsPem::read(paths)?)?)
     }
 
     /// Loads a certificate for [`Self::tcp_server`] that needs no role, and that any CA may have
     /// signed. `paths.ca` verifies only the clients.
     pub fn load_foreign(paths: &TlsPaths) -> Result<TlsMaterial, TlsError> {
-        TlsMaterial::of(Credentials::parse_foreign(paths, PemFiles::read(paths)?)?)
+        TlsMaterial::of(Credentials::parse_foreign(paths, TlsPem::read(paths)?)?)
     }
 
     fn of(loaded: Credentials) -> Result<TlsMaterial, TlsError> {

@@ -2,6 +2,7 @@
 
 use crate::{IdentityError, Role};
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use std::path::PathBuf;
 
 /// The name of the file of CRLs that a process looks for beside its `ca` file.
@@ -47,6 +48,41 @@ impl TlsPaths {
         self.crl
             .clone()
             .unwrap_or_else(|| self.ca.with_file_name(DEFAULT_CRL))
+    }
+}
+
+/// The contents of the PEM files that [`TlsPaths`] would name. `Debug` shows none of them.
+#[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TlsPem {
+    /// The certificates of all trusted CAs.
+    pub ca: Vec<u8>,
+    /// This process's certificate, followed by any intermediates.
+    pub cert: Vec<u8>,
+    /// This process's private key.
+    pub key: Vec<u8>,
+    /// The certificate revocation lists (CRLs), at most one for each CA.
+    pub crl: Option<Vec<u8>>,
+    /// The CA that has signed `cert`, if that is not one of `ca`.
+    pub client_ca: Option<Vec<u8>>,
+}
+
+impl TlsPem {
+    /// Takes the three texts that every process needs.
+    pub fn new(ca: impl Into<Vec<u8>>, cert: impl Into<Vec<u8>>, key: impl Into<Vec<u8>>) -> Self {
+        TlsPem {
+            ca: ca.into(),
+            cert: cert.into(),
+            key: key.into(),
+            crl: None,
+            client_ca: None,
+        }
+    }
+}
+
+impl fmt::Debug for TlsPem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TlsPem").finish_non_exhaustive()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Verifies a peer's chain against the loaded CAs and CRLs, and finds its principal.
 
-use super::load::{PemFiles, certificates, unusable};
-use super::{Distrust, TlsError, TlsPaths};
+use super::load::{certificates, unusable};
+use super::{Distrust, TlsError, TlsPaths, TlsPem};
 use crate::crypto::provider;
 use crate::identity::{IdentityError, client_of, principal_of};
 use crate::{Principal, Role};
@@ -52,7 +52,7 @@ pub(super) struct Trust {
 }
 
 impl Trust {
-    pub fn parse(paths: &TlsPaths, files: &PemFiles) -> Result<Trust, TlsError> {
+    pub fn parse(paths: &TlsPaths, files: &TlsPem) -> Result<Trust, TlsError> {
         let bad_crl = |why: String| TlsError::BadCrl(paths.crl_file(), why);
         let (crls, crl_due_at) = match &files.crl {
             Some(pem) => parse_crls(pem).map_err(bad_crl)?,

@@ -5,7 +5,7 @@
 //! find the same contents.
 
 use super::lease::Leases;
-use super::{Credentials, PemFiles, TlsMaterial, TlsPaths};
+use super::{Credentials, TlsMaterial, TlsPaths, TlsPem};
 use crate::{Principal, Role};
 use arc_swap::ArcSwap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -92,7 +92,7 @@ impl CertWatch {
             polls.tick().await;
             let current = self.current.upgrade()?;
             let to_read = paths.clone();
-            let read = seamlog_work::blocking(move || PemFiles::read(&to_read));
+            let read = seamlog_work::blocking(move || TlsPem::read(&to_read));
             let files = read.await.ok()?.map_err(|error| error.to_string());
             if files.as_ref() == Ok(&current.load().files) {
                 (previous, refused) = (None, None);
@@ -123,7 +123,7 @@ impl CertWatch {
 
 /// Replaces `current` if `files` are valid. A service must keep its role and its names in the
 /// cluster, because its peers know it by them. Host names may change.
-fn reload(current: &ArcSwap<Credentials>, paths: &TlsPaths, files: PemFiles) -> Result<(), String> {
+fn reload(current: &ArcSwap<Credentials>, paths: &TlsPaths, files: TlsPem) -> Result<(), String> {
     if files.crl.is_none() && current.load().files.crl.is_some() {
         let remedy = "put it back, or restart this process to admit the revoked certificates";
         return Err(format!("{} is gone; {remedy}", paths.crl_file().display()));

@@ -18,8 +18,8 @@ async fn certificates_are_rotated_under_load() {
     load.progress(RATE_PER_S).await;
 
     // Keep a copy of the client's files, and rotate.
-    let mut old = cluster.settings();
-    for path in [&mut old.tls.ca, &mut old.tls.cert, &mut old.tls.key] {
+    let mut old = cluster.client_files();
+    for path in [&mut old.ca, &mut old.cert, &mut old.key] {
         let copy = cluster.scratch().join(path.file_name().expect("a file"));
         std::fs::copy(&path, &copy).expect("copied");
         *path = copy;
@@ -40,17 +40,19 @@ async fn certificates_are_rotated_under_load() {
     eventually("a new client", is_served).await;
 
     // The old certificate fails on QUIC and gRPC, whichever CA its holder trusts.
-    for ca in [old.tls.ca.clone(), cluster.settings().tls.ca] {
-        old.tls.ca = ca;
-        let endpoint = raw::endpoint(&old.tls);
+    for ca in [old.ca.clone(), cluster.client_files().ca] {
+        old.ca = ca;
+        let endpoint = raw::endpoint(&old);
         let addr = cluster.addr("router-2");
         if let Ok(connection) = quic::connect(&endpoint, &addr, "router-2", REJECT_WITHIN).await {
             let closed = tokio::time::timeout(REJECT_WITHIN, connection.closed());
             closed.await.expect("the router closes the connection");
         }
-        let mut admin = AdminClient::new(raw::metad_channel(&cluster, &old.tls));
+        let mut admin = AdminClient::new(raw::metad_channel(&cluster, &old));
         admin.status(StatusRequest {}).await.expect_err("rejected");
-        if let Ok(client) = Client::new(old.clone()) {
+        let mut settings = cluster.settings();
+        settings.tls = old.clone().into();
+        if let Ok(client) = Client::new(settings) {
             client.offsets(TOPIC, 0).await.expect_err("rejected");
         }
     }

@@ -49,7 +49,7 @@ fn cluster_with(role: &str, tenants: usize) -> (Cluster, Vec<TlsMaterial>) {
         cluster.seam(&format!("access issue tenant-{index} {rights}"));
         let file = format!("tenant-{index}/client.toml");
         let config = ClientConfig::load(cluster.scratch().join(file)).expect("it was issued");
-        TlsMaterial::load(&config.tls).expect("it was issued")
+        TlsMaterial::load(config.tls.files().expect("it names files")).expect("it was issued")
     };
     let tenants = (0..tenants).map(issue).collect();
     (cluster, tenants)

@@ -17,7 +17,7 @@ fn sigterm_ends_each_service_while_its_start_hangs() {
     // The services get their own copy of the CA's certificate, which becomes a pipe below. The
     // test's clients read the original every second, and would take the bytes out of that pipe.
     let ca = cluster.lab.root().join("hanging-ca.crt");
-    fs::copy(cluster.settings().tls.ca, &ca).expect("copied");
+    fs::copy(cluster.client_files().ca, &ca).expect("copied");
     // Reading a pipe hangs like reading a broken disk.
     let make_pipe = || {
         fs::remove_file(&ca).expect("removed");

@@ -20,7 +20,7 @@ async fn strangers_get_nowhere() {
     let load = Load::start(&cluster.create(TOPIC, Default::default()).await, 200).await;
     load.progress(100).await;
 
-    let ours = cluster.settings().tls;
+    let ours = cluster.client_files();
     let other_ca = DevCa::create(cluster.scratch().join("other-ca")).expect("a CA");
     let foreign = |role: Role| {
         let name = format!("{role}-9");
@@ -61,7 +61,7 @@ async fn check_other_cluster(cluster: &Cluster) {
     let other = KnownCluster::default();
     other.learn(Some(ClusterId(1))).expect("its first cluster");
     for (server, paths) in [
-        ("router-1", cluster.settings().tls),
+        ("router-1", cluster.client_files()),
         ("segd-1", ca.paths("router-1")),
         ("segd-1", ca.paths("segd-2")),
     ] {
@@ -77,7 +77,7 @@ async fn check_other_cluster(cluster: &Cluster) {
 }
 
 async fn check_metad(cluster: &Cluster, foreign: &TlsPaths) {
-    let ours = cluster.settings().tls;
+    let ours = cluster.client_files();
     let failures = || cluster.metric("metad-1", "handshake_failures", "");
     let admin = |paths| AdminClient::new(metad_channel(cluster, paths));
     let register = async |paths| {

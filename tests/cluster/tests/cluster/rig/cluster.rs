@@ -199,6 +199,11 @@ impl Cluster {
         ClientConfig::load(self.lab.client_file()).expect("seam dev up wrote it")
     }
 
+    /// Returns the paths of that client's certificates.
+    pub fn client_files(&self) -> seamlog::TlsPaths {
+        self.settings().tls.files().expect("it names files").clone()
+    }
+
     /// Returns a new client with its own connections. Needs a tokio runtime.
     pub fn client(&self) -> Client {
         Client::new(self.settings()).expect("valid settings")

@@ -72,7 +72,7 @@ pub struct RawClient {
 impl RawClient {
     /// Connects to the router with this name, with the cluster's valid client certificate.
     pub async fn connect(cluster: &Cluster, router: &str) -> RawClient {
-        let tls = TlsMaterial::load(&cluster.settings().tls)
+        let tls = TlsMaterial::load(&cluster.client_files())
             .expect("valid")
             .with_greetings();
         let endpoint = quic::client_endpoint(&tls, &QuicConfig::default()).expect("a socket");

@@ -3,13 +3,14 @@
 use super::{acl, change, user};
 use crate::global::Global;
 use crate::output::{Out, spaced, warn};
+use crate::session;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use seam_hosts::application::Application;
 use seamlog::policy::{
     AccessInfo, Acl, Operation, PolicyChange, ResourceType, draw_password, new_user,
 };
-use seamlog::{Admin, ClientConfig, RouterView};
+use seamlog::{Admin, RouterView};
 use seamlog_wire::access::Principal;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -57,9 +58,10 @@ impl Issue {
         out: &mut Out,
     ) -> Result<()> {
         let name = &self.name;
-        let config = ClientConfig::load(&global.config)?;
+        let config = session::settings(global)?;
         let dir = absolute(self.out.clone().unwrap_or_else(|| name.into()))?;
-        let ca = absolute(&config.tls.ca)?;
+        let remedy = "this command needs the CA's folder; set --config or SEAM_TLS_CA_FILE";
+        let ca = absolute(&config.tls.files().context(remedy)?.ca)?;
         let routers = admin.list_routers().await?;
         let brokers = Vec::from_iter(routers.iter().map(RouterView::kafka_addr));
         let application = Application {

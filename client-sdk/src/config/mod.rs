@@ -1,7 +1,13 @@
 //! The client's settings: the cluster's addresses, certificates and timeouts.
 
+mod builder;
+mod certificates;
+mod env;
+
+pub use builder::ClientConfigBuilder;
+pub use certificates::Certificates;
+
 use crate::error::{Error, require};
-use seamlog_transport::TlsPaths;
 use seamlog_transport::config::load_toml;
 use seamlog_transport::quic::QuicConfig;
 use serde::{Deserialize, Serialize};
@@ -9,7 +15,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// A router or a metad member to connect to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Peer {
@@ -18,6 +24,19 @@ pub struct Peer {
     pub name: String,
     /// The server's address, as `host:port`. The client tries all addresses of the host.
     pub addr: String,
+}
+
+impl Peer {
+    /// The name that every router's certificate has.
+    const ANY_ROUTER: &str = "router";
+
+    /// Takes the name in the server's certificate, and the server's `host:port`.
+    pub fn new(name: impl Into<String>, addr: impl Into<String>) -> Self {
+        Peer {
+            name: name.into(),
+            addr: addr.into(),
+        }
+    }
 }
 
 /// Facts about a local cluster. `seam dev up` writes them for test tools such as loadgen.
@@ -48,7 +67,8 @@ impl DevConfig {
     }
 }
 
-/// Settings of a [`crate::Client`], as `client.toml` holds them.
+/// Settings of a [`crate::Client`], as `client.toml` holds them. [`Self::load`] reads such a file,
+/// [`Self::from_env`] reads the environment, and [`Self::builder`] takes them from code.
 ///
 /// ```toml
 /// routers = [{ name = "router-1", addr = "127.0.0.1:7201" }]
@@ -87,7 +107,8 @@ pub struct ClientConfig {
     pub metad: Vec<Peer>,
     /// The cluster's CA, and a certificate of role `client` with its key. Relative paths start at
     /// the directory of the settings file.
-    pub tls: TlsPaths,
+    #[cfg_attr(feature = "schema", schemars(with = "seamlog_transport::TlsPaths"))]
+    pub tls: Certificates,
     /// Tuning of the QUIC connections to routers.
     #[serde(default)]
     pub quic: QuicConfig,
@@ -120,27 +141,14 @@ fn default_request_timeout_ms() -> u64 {
 }
 
 impl ClientConfig {
-    /// Creates settings with the default for everything else.
-    ///
-    /// ```
-    /// # seamlog::example::run(async |client, _| {
-    /// # let ClientConfig { routers, metad, tls, .. } = client.config().clone();
-    /// # let (addr, TlsPaths { ca, cert, key, .. }) = (routers[0].addr.clone(), tls);
-    /// use seamlog::{Client, ClientConfig, Peer, QuicConfig, TlsPaths};
-    /// let any_router = Peer { name: "router".into(), addr };
-    /// let mut config = ClientConfig::new(vec![any_router], metad, TlsPaths::new(ca, cert, key));
-    /// config.quic = QuicConfig { keep_alive_ms: 200, ..config.quic };
-    /// let client = Client::connect(config).await?;
-    /// assert_eq!(client.config().quic.keep_alive_ms, 200);
-    /// # Ok(()) });
-    /// ```
-    pub fn new(routers: Vec<Peer>, metad: Vec<Peer>, tls: TlsPaths) -> Self {
+    /// Creates settings with the default for everything else. See also [`Self::builder`].
+    pub fn new(routers: Vec<Peer>, metad: Vec<Peer>, tls: impl Into<Certificates>) -> Self {
         ClientConfig {
             routers,
             zone: None,
             only_listed_routers: false,
             metad,
-            tls,
+            tls: tls.into(),
             quic: QuicConfig::default(),
             connect_timeout_ms: default_connect_timeout_ms(),
             router_ping_ms: None,
@@ -150,12 +158,17 @@ impl ClientConfig {
     }
 
     /// Reads a TOML file without validating the values. Relative paths, except `dev.netns`, start
-    /// at the file's directory. Errors name the file and the line.
+    /// at the file's directory.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read or parsed. The error names the file and the line.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, Error> {
         let path = path.as_ref();
         let mut config: ClientConfig = load_toml(path)?;
         let base = path.parent().unwrap_or(Path::new(""));
-        let tls = &mut config.tls;
+        let Certificates::Files(tls) = &mut config.tls else {
+            unreachable!("a file holds only paths");
+        };
         let mut files = vec![&mut tls.ca, &mut tls.cert, &mut tls.key];
         files.extend(tls.crl.iter_mut().chain(&mut tls.client_ca));
         if let Some(dev) = &mut config.dev {
@@ -212,8 +225,9 @@ mod tests {
         let config = ClientConfig::load(&path).unwrap();
         assert_eq!(config.routers[0].name, "router-1");
         assert_eq!(config.metad[0].addr, "127.0.0.1:2");
-        assert_eq!(config.tls.ca, dir.path().join("pki/ca.crt"));
-        assert_eq!(config.tls.key, Path::new("/abs/client.key"));
+        let tls = config.tls.files().unwrap();
+        assert_eq!(tls.ca, dir.path().join("pki/ca.crt"));
+        assert_eq!(tls.key, Path::new("/abs/client.key"));
         assert_eq!(config.quic.max_mtu, 6500);
         assert_eq!(
             config.dev.unwrap().metad_rtt_file,
