@@ -1,5 +1,6 @@
 //! What an application gets back: the acknowledgement of a written record, and a consumed record.
 
+use crate::Record;
 use bytes::Bytes;
 use seamlog_transport::telemetry::{self, TRACEPARENT};
 use seamlog_wire::Offset;
@@ -14,7 +15,7 @@ pub struct Ack {
 }
 
 /// A record read from a topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ConsumedRecord {
     /// The name of the topic. All records of a consumer share the text.
     pub topic: Arc<str>,
@@ -31,7 +32,24 @@ pub struct ConsumedRecord {
     pub headers: Vec<(String, Bytes)>,
 }
 
+/// Keeps the key, the value, the headers and the timestamp, to pass the record on to another topic.
+impl From<ConsumedRecord> for Record {
+    fn from(read: ConsumedRecord) -> Self {
+        Record {
+            key: read.key,
+            value: read.value,
+            headers: read.headers,
+            timestamp_ms: Some(read.timestamp_ms),
+        }
+    }
+}
+
 impl ConsumedRecord {
+    /// Returns the content of the last header with this name.
+    pub fn header(&self, name: &str) -> Option<&Bytes> {
+        self.headers.iter().rfind(|it| it.0 == name).map(|it| &it.1)
+    }
+
     /// Returns a span for the work on this record, as OpenTelemetry's conventions for messaging
     /// name it. If the record has the header `traceparent`, the span continues its writer's trace.
     ///
@@ -44,6 +62,7 @@ impl ConsumedRecord {
     /// work.instrument(record.process_span()).await;
     /// # Ok(()) });
     /// ```
+    #[must_use = "the span covers only the work that enters it"]
     pub fn process_span(&self) -> tracing::Span {
         let span = tracing::info_span!(
             "process",
@@ -56,8 +75,9 @@ impl ConsumedRecord {
             messaging.destination.partition.id = %self.range,
             seamlog.offset = self.offset.0 as i64,
         );
-        let header = self.headers.iter().rfind(|(name, _)| name == TRACEPARENT);
-        let text = header.and_then(|(_, content)| str::from_utf8(content).ok());
+        let text = self
+            .header(TRACEPARENT)
+            .and_then(|it| str::from_utf8(it).ok());
         if let Some(writer) = text.and_then(telemetry::from_traceparent) {
             telemetry::set_parent(&span, &writer);
         }

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 
 /// A record to write.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[must_use = "a record does nothing until it is sent"]
 pub struct Record {
     /// Records with the same key go to the same range and keep their order. Records without a key
     /// fill one batch for each range in turn. A producer with a fixed range overrides both rules.
@@ -31,20 +32,19 @@ impl Record {
         Record::default().key(key)
     }
 
-    #[must_use]
+    /// Sets the key, which chooses the range.
     pub fn key(mut self, key: impl Into<Bytes>) -> Self {
         self.key = Some(key.into());
         self
     }
 
     /// Appends a header, even if one of this name exists.
-    #[must_use]
     pub fn header(mut self, name: impl Into<String>, content: impl Into<Bytes>) -> Self {
         self.headers.push((name.into(), content.into()));
         self
     }
 
-    #[must_use]
+    /// Sets the time of the record, in milliseconds since the Unix epoch.
     pub fn timestamp_ms(mut self, timestamp_ms: i64) -> Self {
         self.timestamp_ms = Some(timestamp_ms);
         self

@@ -140,6 +140,11 @@ impl Consumer {
 }
 
 impl BatchConsumer {
+    /// Works like [`Consumer::ranges`].
+    pub fn ranges(&self) -> u32 {
+        self.0.range_count
+    }
+
     /// Works like [`Consumer::pause`].
     pub fn pause(&mut self, range: u32) -> Result<(), Error> {
         self.0.set_paused(range, true)

@@ -100,6 +100,7 @@ impl Iterator for BatchCursor {
 /// use seamlog::{ConsumedBatch, ConsumerBuilder, Offset, ReadFrom};
 /// let builder: ConsumerBuilder = client.consumer(topic);
 /// let mut batches = builder.build_batches().await?;
+/// assert_eq!(batches.ranges(), 1);
 /// batches.pause(0)?;
 /// batches.seek(0, ReadFrom::Offset(Offset(2))).await?;
 /// batches.resume(0)?;

@@ -11,6 +11,7 @@ use crate::query::{self, FoundTopic, RangeQuery};
 use crate::runtime_watch::RuntimeWatch;
 use futures::StreamExt;
 use futures::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
+use parking_lot::Mutex;
 use seamlog_sdk_core::tail::TailFailure;
 use seamlog_transport::clock::Clock;
 use seamlog_wire::Offset;
@@ -68,8 +69,9 @@ type RangeEvents = BoxStream<'static, (u32, Result<ReadEvent, TailFailure>)>;
 
 pub(crate) struct TopicReader {
     pub source: Arc<TopicSource>,
-    /// The merged events of the ranges that are being read.
-    ranges: SelectAll<Abortable<RangeEvents>>,
+    /// The merged events of the ranges that are being read. Nobody takes this lock or that of
+    /// `growth`: they only make a consumer `Sync`.
+    ranges: Mutex<SelectAll<Abortable<RangeEvents>>>,
     /// The handle that stops each added range, by range index. It stays after the range has ended.
     aborts: BTreeMap<u32, AbortHandle>,
     /// Empty for a group member, which keeps its own positions.
@@ -77,7 +79,7 @@ pub(crate) struct TopicReader {
     /// The topic's number of ranges. It rises only through `growth`.
     pub(super) range_count: u32,
     /// Yields newer numbers of ranges, while the reader follows the whole topic.
-    growth: Option<BoxStream<'static, u32>>,
+    growth: Option<Mutex<BoxStream<'static, u32>>>,
     /// The runtime of the first poll, whose timers the ranges hold.
     runtime: Option<RuntimeWatch>,
 }
@@ -104,7 +106,8 @@ impl TopicReader {
         if settings.follow && settings.range.is_none() {
             let source = &reader.source;
             let routers = Arc::clone(&source.connector);
-            reader.growth = Some(query::range_counts(routers, &source.topic, source.found.id));
+            let counts = query::range_counts(routers, &source.topic, source.found.id);
+            reader.growth = Some(Mutex::new(counts));
         }
         Ok(reader)
     }
@@ -146,7 +149,7 @@ impl TopicReader {
                 request_timeout,
                 counters: Arc::clone(&client.inner.counters),
             }),
-            ranges: SelectAll::new(),
+            ranges: Mutex::default(),
             aborts: BTreeMap::new(),
             positions: Positions::default(),
             range_count: found.ranges,
@@ -186,7 +189,7 @@ impl TopicReader {
         let (events, abort) = stream::abortable(events.boxed());
         let replaced = self.aborts.insert(range, abort);
         assert!(replaced.is_none(), "range {range} is read twice");
-        self.ranges.push(events);
+        self.ranges.get_mut().push(events);
     }
 
     /// Stops reading the range with this index, if it was added, and drops its undelivered batches.
@@ -195,7 +198,7 @@ impl TopicReader {
     }
 
     fn stop(&mut self) {
-        self.ranges.clear();
+        self.ranges.get_mut().clear();
         self.growth = None;
         self.runtime = None;
         self.positions = Positions::default();
@@ -204,7 +207,7 @@ impl TopicReader {
     /// Reads added ranges from their start, because all their records are newer than the reader.
     fn read_added_ranges(&mut self, cx: &mut Context<'_>) {
         while let Some(growth) = &mut self.growth
-            && let Poll::Ready(Some(count)) = growth.poll_next_unpin(cx)
+            && let Poll::Ready(Some(count)) = growth.get_mut().poll_next_unpin(cx)
         {
             for range in self.range_count..count {
                 self.restart(range, Start::At(ReadFrom::Earliest));
@@ -243,7 +246,7 @@ impl TopicReader {
             return Poll::Ready(Some(Err(ConsumeError::Refused { range, error })));
         }
         self.read_added_ranges(cx);
-        while let Some((range, event)) = ready!(self.ranges.poll_next_unpin(cx)) {
+        while let Some((range, event)) = ready!(self.ranges.get_mut().poll_next_unpin(cx)) {
             let event = event.inspect(|event| self.positions.advance(range, event));
             return Poll::Ready(Some(match event {
                 Ok(ReadEvent::Opened(_)) => continue,

@@ -58,7 +58,7 @@ use tokio::task::JoinHandle;
 /// producer.submit(Record::new("e"));
 /// producer.send_to(0, Record::new("f")).await?;
 /// producer.flush().await?;
-/// assert_eq!(producer.trouble(), None);
+/// assert_eq!((producer.topic(), producer.trouble()), (topic, None));
 /// assert_eq!((producer.ranges(), producer.buffered_bytes()), (1, 0));
 /// producer.close().await?;
 /// # Ok(()) });
@@ -313,6 +313,11 @@ impl Producer {
     pub async fn close(&self) -> Result<(), FlushError> {
         self.shared.inboxes.close();
         self.flush().await
+    }
+
+    /// Returns the name of the topic.
+    pub fn topic(&self) -> &str {
+        &self.shared.settings.topic
     }
 
     /// Returns the number of ranges of the topic, even if the producer writes to only one.

@@ -5,8 +5,8 @@ use super::additions::Additions;
 use super::{TransactionalProducer, add, change};
 use crate::error::require_range;
 use crate::{Error, Producer, Record, SendError, SendHandle};
-use futures::future::{OptionFuture, try_join, try_join_all};
-use futures::{FutureExt, TryFutureExt};
+use futures::TryFutureExt;
+use futures::future::{try_join, try_join_all};
 use seamlog_wire::txn::TxnRequest;
 use seamlog_wire::{Offset, WireError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,9 +87,15 @@ impl<'p> Transaction<'p> {
         let what = format!("commit a transaction of {:?}", self.owner.name().id);
         let flushes = Vec::from_iter(self.owner.producers.values().map(Producer::flush));
         let flushes = try_join_all(flushes).map_err(|error| not_written(&what, &error.last));
-        let additions = OptionFuture::from(self.additions.take().map(Additions::finish));
-        // The coordinator would make a concurrent request for the offsets start again.
-        try_join(flushes, additions.then(|_| self.send_offsets())).await?;
+        let additions = self.additions.take();
+        let offsets = async {
+            // The coordinator would make a concurrent request for the offsets start again.
+            if let Some(additions) = additions {
+                additions.finish().await;
+            }
+            self.send_offsets().await
+        };
+        try_join(flushes, offsets).await?;
         if self.owner.must_abort {
             let request = TxnRequest::Commit(self.owner.name());
             change(self.owner.client(), &what, request).await?;

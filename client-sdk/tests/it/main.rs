@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod admin;
+mod api;
 mod compacted;
 mod connect;
 mod consume;

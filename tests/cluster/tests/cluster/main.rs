@@ -34,6 +34,7 @@ mod kafka_brokers;
 mod kafka_client;
 mod kafka_groups;
 mod kafka_tools;
+mod last_records;
 mod links_and_disks;
 mod loss;
 mod many_ranges;

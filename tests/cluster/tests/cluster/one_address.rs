@@ -51,3 +51,29 @@ async fn a_client_needs_only_a_router() {
     cluster.resume("metad");
     admin.delete_topic("events").await.expect("metad is back");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_command_takes_its_router_and_its_key_from_variables() {
+    let cluster = Cluster::up(SMALL);
+    let files = cluster.client_files();
+    let mut seam = cluster.command("topic create events");
+    seam.env_remove("SEAM_CONFIG")
+        .env("SEAM_ROUTERS", cluster.addr("router-1"));
+    for (name, path) in [("CA", files.ca), ("CERT", files.cert), ("KEY", files.key)] {
+        seam.env(
+            format!("SEAM_TLS_{name}"),
+            fs::read_to_string(path).expect("PEM"),
+        );
+    }
+    let admin = cluster.client().admin();
+    let file = cluster.lab.client_file();
+    let hidden = file.with_extension("hidden");
+    fs::rename(&file, &hidden).expect("renamed");
+    let output = seam.output().expect("seam runs");
+    fs::rename(&hidden, &file).expect("renamed");
+    assert!(output.status.success(), "{output:?}");
+    admin
+        .describe_topic("events")
+        .await
+        .expect("it was created");
+}
