@@ -1,5 +1,5 @@
-//! A web service that writes each order to a topic, and answers once the order is stored. At SIGTERM
-//! it finishes the requests that it has begun. Run the example `produce` first, and then:
+//! A web service that writes each order to a topic, and answers once the order is stored. At
+//! SIGTERM it finishes the requests that it has begun. Run the example `produce` first, and then:
 //!
 //! ```sh
 //! cargo run --example web_service 127.0.0.1:3000

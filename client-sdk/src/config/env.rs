@@ -16,7 +16,7 @@ impl ClientConfig {
     /// | variable | meaning |
     /// | --- | --- |
     /// | `SEAM_CONFIG` | the settings file; by default `./.seam/client.toml` |
-    /// | `SEAM_ROUTERS` | in place of a file: `host:port` or `name=host:port`, with commas between |
+    /// | `SEAM_ROUTERS` | in place of a file: `[name=]host:port`, with commas between |
     /// | `SEAM_METAD` | with `SEAM_ROUTERS`, for an admin: each member as `name=host:port` |
     /// | `SEAM_TLS_CA`, `SEAM_TLS_CERT`, `SEAM_TLS_KEY` | with `SEAM_ROUTERS`: the PEM texts |
     /// | `SEAM_TLS_CRL`, `SEAM_TLS_CLIENT_CA` | the optional texts of [`TlsPem`] |
@@ -26,8 +26,8 @@ impl ClientConfig {
     /// An empty variable counts as unset.
     ///
     /// # Errors
-    /// Fails if the file does not load, or a variable is missing, malformed or would have no effect.
-    /// The error names the variable, and never quotes a PEM text.
+    /// Fails if the file does not load, or a variable is missing, malformed or would have no
+    /// effect. The error names the variable, and never quotes a PEM text.
     pub fn from_env() -> Result<Self, Error> {
         Variables::of(std::env::vars_os())?.into_config()
     }

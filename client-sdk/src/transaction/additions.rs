@@ -1,4 +1,4 @@
-//! Adds the ranges of one transaction at its coordinator, while their records wait in the producers.
+//! Adds the ranges of a transaction at its coordinator, while their records wait in producers.
 //!
 //! One request is under way at a time, because of two concurrent ones for an id the coordinator
 //! takes only one. Each request names all ranges that have come up since the one before.
