@@ -35,7 +35,7 @@ async fn the_last_records_skip_markers_and_aborted_records() -> Result<()> {
     assert_eq!(read("--from -5"), "1 2 3 4 ");
     assert_eq!(read("--from -3 --uncommitted"), "4 aborted open ");
     assert_eq!(read("--from -2 --group readers"), "3 4 ");
-    cluster.seam("group reset readers --topic events --to -3 --yes");
+    cluster.seam("group reset readers --topic events --to -3");
     assert_eq!(read("--group readers"), "2 3 4 ");
     Ok(open.abort().await?)
 }

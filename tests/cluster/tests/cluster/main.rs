@@ -72,3 +72,4 @@ mod time;
 mod traces;
 mod transactions;
 mod upgrade;
+mod wide_transactions;
