@@ -110,3 +110,14 @@ fn a_client_reloads_its_certificates_on_a_later_runtime() {
         in_time(accepted).await;
     });
 }
+
+/// Otherwise its users in other runtimes would wait for their timeouts.
+#[test]
+fn a_connection_counts_as_closed_once_its_runtime_has_shut_down() {
+    let (_servers, mut cluster) = start();
+    let client = own_runtime()
+        .block_on(Client::connect(cluster.config()))
+        .unwrap();
+    cluster.kill(0);
+    own_runtime().block_on(client.connect_router()).unwrap_err();
+}
