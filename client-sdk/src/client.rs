@@ -4,12 +4,13 @@ use crate::admin::{Admin, Operator};
 use crate::config::ClientConfig;
 use crate::connection::RouterConnector;
 use crate::consumer::ConsumerBuilder;
-use crate::error::Error;
+use crate::error::{Error, require};
 use crate::group::Groups;
 use crate::linger::LingerTimer;
 use crate::metrics::{ClientMetrics, Counters};
 use crate::producer::ProducerBuilder;
 use crate::query::RangeQuery;
+use crate::runtime_watch::RuntimeWatch;
 use crate::transaction::TransactionalBuilder;
 use seamlog_transport::clock::Clock;
 use seamlog_transport::cluster::KnownCluster;
@@ -20,14 +21,17 @@ use seamlog_wire::{ErrorCode, Offset, WireError};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::Handle;
 
 /// The state that all clones of a [`Client`] share.
 pub(crate) struct ClientShared {
     pub config: ClientConfig,
     pub tls: TlsMaterial,
+    /// The runtime on which a task reloads the certificate files.
+    reloads_on: parking_lot::Mutex<Option<RuntimeWatch>>,
     pub cluster: KnownCluster,
     /// The gRPC client for metad. `None` if the settings name no member.
-    pub meta: Option<MetaClient>,
+    meta: Option<MetaClient>,
     /// The connection for producers and queries. `None` if the settings name no router.
     connector: Option<Arc<RouterConnector>>,
     /// Wakes the tasks of all the client's producers when a batch has waited long enough.
@@ -39,15 +43,17 @@ pub(crate) struct ClientShared {
     pub for_members: parking_lot::Mutex<std::collections::BTreeMap<u64, Client>>,
 }
 
-/// A handle to a cluster. Cheap to clone. It connects on first use and reconnects after failures.
-/// It stays with the cluster that it reaches first, and refuses the services of any other.
+/// A handle to a cluster. Cheap to clone. It reconnects after failures. It stays with the cluster
+/// that it reaches first, and refuses the services of any other.
+///
+/// A client may outlive the tokio runtime that has created it, and goes on in its caller's. Its
+/// producers and consumers end with their runtime, and their errors say so.
 ///
 /// ```
 /// # seamlog::example::run(async |_, topic| {
 /// # let path = std::env::var("SEAM_EXAMPLES")?;
 /// use seamlog::{Client, ClientConfig, Offset, Offsets, Record};
-/// let client = Client::connect(ClientConfig::load(path)?)?;
-/// client.connect_router().await?;
+/// let client = Client::connect(ClientConfig::load(path)?).await?;
 /// client.admin().create_topic_if_missing(topic, seamlog::TopicOptions::default()).await?;
 /// let producer = client.producer(topic).build().await?;
 /// producer.submit(Record::new("d")).await?;
@@ -56,7 +62,7 @@ pub(crate) struct ClientShared {
 /// assert_eq!((earliest.until(latest), earliest.plus(4)), (4, Offset(4)));
 /// let mut consumer = client.consumer(topic).build().await?;
 /// assert_eq!(consumer.next().await.unwrap()?.offset, earliest);
-/// assert_eq!((client.metrics().records_acked, client.tails_stuck_total()), (1, 0));
+/// assert_eq!(client.metrics().records_acked, 1);
 /// println!("{:?}", client.groups().list().await?);
 /// # Ok(()) });
 /// ```
@@ -72,7 +78,7 @@ impl fmt::Debug for Client {
 }
 
 /// The ends of a range.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Offsets {
     /// The log start: the first offset that the range still has.
@@ -84,20 +90,39 @@ pub struct Offsets {
 }
 
 impl Client {
-    /// Checks the settings and loads the certificates, but opens no connection yet. The client
-    /// reloads the certificate files within seconds when they change. Call it inside a tokio
-    /// runtime.
-    pub fn connect(config: ClientConfig) -> Result<Client, Error> {
-        Client::connect_in(KnownCluster::default(), config)
+    /// Creates a client as [`Client::new`] does, and connects it to a router. If the settings name
+    /// only metad's members, it asks one of those.
+    ///
+    /// # Errors
+    /// Those of [`Client::new`] and [`Client::connect_router`].
+    pub async fn connect(config: ClientConfig) -> Result<Client, Error> {
+        let client = Client::new(config)?;
+        if let Some(routers) = &client.inner.connector {
+            let connected = routers.connect(client.request_timeout()).await;
+            connected
+                .map_err(with_remedy)
+                .map_err(Error::during("connect to a router"))?;
+        } else {
+            client.admin().cluster_time().await?;
+        }
+        Ok(client)
     }
 
-    /// Like [`Client::connect`], for a client that shares its `cluster` with another one.
-    pub(crate) fn connect_in(cluster: KnownCluster, config: ClientConfig) -> Result<Client, Error> {
+    /// Creates a client that connects on first use, for a program that must start while the cluster
+    /// is down. The client reloads its certificate files within seconds when they change.
+    ///
+    /// # Errors
+    /// Fails if a setting is invalid, the certificates do not load, or no tokio runtime is running.
+    pub fn new(config: ClientConfig) -> Result<Client, Error> {
+        Client::new_in(KnownCluster::default(), config)
+    }
+
+    /// Like [`Client::new`], for a client that shares its `cluster` with another one.
+    pub(crate) fn new_in(cluster: KnownCluster, config: ClientConfig) -> Result<Client, Error> {
         config.validate()?;
-        let tls = TlsMaterial::load(&config.tls)?;
-        // Reloaded certificates apply to new connections. The task ends when `tls` is no longer
-        // used.
-        CertWatch::start(&tls, &config.tls);
+        let remedy = "create the client inside a tokio runtime";
+        require(Handle::try_current().is_ok(), remedy)?;
+        let tls = config.tls.load()?;
         let members = Vec::from_iter(config.metad.iter().map(|peer| MetaMember {
             name: peer.name.clone(),
             addr: peer.addr.clone(),
@@ -118,6 +143,7 @@ impl Client {
             connector: connector.transpose()?,
             config,
             tls,
+            reloads_on: Default::default(),
             cluster,
             meta,
             linger_timer: LingerTimer::default(),
@@ -125,10 +151,24 @@ impl Client {
             counters,
             for_members: Default::default(),
         });
-        Ok(Client { inner })
+        let client = Client { inner };
+        client.keep_reloading();
+        Ok(client)
     }
 
-    /// Returns the settings of this client.
+    /// Starts the task that reloads the certificate files, unless it runs. It ends with its
+    /// runtime, or when nothing uses the certificates any more.
+    fn keep_reloading(&self) {
+        let mut runtime = self.inner.reloads_on.lock();
+        if let Some(files) = self.config().tls.files()
+            && runtime.as_ref().is_none_or(RuntimeWatch::has_shut_down)
+        {
+            CertWatch::start(&self.inner.tls, files);
+            *runtime = Some(RuntimeWatch::start());
+        }
+    }
+
+    /// Returns the settings with which the client was created.
     pub fn config(&self) -> &ClientConfig {
         &self.inner.config
     }
@@ -137,11 +177,6 @@ impl Client {
     /// service has named it.
     pub fn cluster_id(&self) -> Option<String> {
         self.inner.cluster.id().map(|id| id.to_string())
-    }
-
-    /// Returns `tails_stuck` of [`Client::metrics`]. A value above 0 points to a faulty router.
-    pub fn tails_stuck_total(&self) -> u64 {
-        self.metrics().tails_stuck
     }
 
     /// Returns the handle that manages topics, ACLs, users and quotas.
@@ -177,9 +212,12 @@ impl Client {
         ConsumerBuilder::new(self.clone(), topic.into())
     }
 
-    /// Opens the router connection that producers and queries use, unless it is open. Call it to
-    /// find wrong settings early. Tries each router once, within `request_timeout_ms` in total. The
-    /// error names the routers.
+    /// Opens the router connection that producers and queries use, unless it is open. Tries each
+    /// router once, within `request_timeout_ms` in total. A readiness probe can call it.
+    ///
+    /// # Errors
+    /// `NotAuthorized` if the client and the routers do not accept each other's certificates, and
+    /// otherwise `Unavailable` or `DeadlineExceeded`. The error names the routers.
     pub async fn connect_router(&self) -> Result<(), Error> {
         let connected = async { self.connector()?.connect(self.request_timeout()).await };
         connected
@@ -187,9 +225,11 @@ impl Client {
             .map_err(Error::during("connect to a router"))
     }
 
-    /// Asks a router for the ends of the range with index `range`. Fails with `UnknownTopic` or
-    /// `UnknownRange` after retrying for 2 s, or with `Unavailable` or `DeadlineExceeded` after
-    /// `request_timeout_ms`.
+    /// Asks a router for the ends of the range with index `range`.
+    ///
+    /// # Errors
+    /// `UnknownTopic` or `UnknownRange` after retrying for 2 s, or `Unavailable` or
+    /// `DeadlineExceeded` after `request_timeout_ms`.
     pub async fn offsets(&self, topic: &str, range: u32) -> Result<Offsets, Error> {
         let query = RangeQuery::new(topic, None, range, self.request_timeout());
         let found = async { Ok(query.run(self.connector()?).await?.1) }.await;
@@ -201,8 +241,15 @@ impl Client {
         self.inner.counters.read()
     }
 
+    /// Returns the client of metad, unless the settings name no member.
+    pub(crate) fn meta(&self) -> Option<&MetaClient> {
+        self.keep_reloading();
+        self.inner.meta.as_ref()
+    }
+
     /// Returns the connector for producers and queries. Fails if the settings name no router.
     pub(crate) fn connector(&self) -> Result<&Arc<RouterConnector>, WireError> {
+        self.keep_reloading();
         let detail = "the settings name no router; add one";
         let missing = || WireError::refused(ErrorCode::InvalidArgument, detail);
         self.inner.connector.as_ref().ok_or_else(missing)
@@ -211,4 +258,14 @@ impl Client {
     pub(crate) fn request_timeout(&self) -> Duration {
         Duration::from_millis(self.inner.config.request_timeout_ms)
     }
+}
+
+/// Adds what to check after a first connection has failed.
+fn with_remedy(mut error: WireError) -> WireError {
+    error.detail += if error.code == ErrorCode::NotAuthorized {
+        "; check that the CA is this cluster's, and that it has signed the client's certificate"
+    } else {
+        "; check that the cluster runs, that these are its routers, and that UDP reaches them"
+    };
+    error
 }

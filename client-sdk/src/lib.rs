@@ -1,12 +1,12 @@
 //! The Rust client of Seamlog, a distributed log.
 //!
 //! Start with a [`Client`]: [`Client::producer`] writes, [`Client::consumer`] reads, and
-//! [`Client::admin`] manages topics and access. The client connects on demand and
-//! reconnects after failures. Its errors ([`SendError`], [`ConsumeError`], [`Error`]) name the
-//! cause and say whether a write may have taken effect.
+//! [`Client::admin`] manages topics and access. The client reconnects after
+//! failures. Its errors ([`SendError`], [`ConsumeError`], [`Error`]) name the cause and say whether
+//! a write may have taken effect.
 //!
 //! In the examples, `client` is a [`Client`], and `topic` names a topic whose only range holds the
-//! values `a`, `b` and `c`. The crate's folder `examples` has four whole programs.
+//! values `a`, `b` and `c`. The crate's folder `examples` has whole programs.
 //!
 //! # Stability
 //!
@@ -32,6 +32,7 @@ mod modes;
 mod producer;
 mod query;
 mod record;
+mod runtime_watch;
 mod stall;
 pub mod telemetry;
 mod transaction;
@@ -41,7 +42,7 @@ pub mod unstable;
 pub use admin::{Acl, Admin, PolicyChanged, Quota, TopicInfo, TopicOptions};
 pub use bytes::Bytes;
 pub use client::{Client, Offsets};
-pub use config::{ClientConfig, Peer};
+pub use config::{Certificates, ClientConfig, ClientConfigBuilder, Peer};
 pub use consumer::{BatchConsumer, ConsumedBatch, Consumer, ConsumerBuilder, ReadFrom};
 pub use error::{ConsumeError, Error, GroupAdminError, RequestError};
 pub use group::{
@@ -75,7 +76,7 @@ pub use seamlog_sdk_core::group::CommitError;
 /// ```
 pub use seamlog_sdk_core::group::GroupError;
 pub use seamlog_sdk_core::{ErrorCode, Record, SendError};
-pub use seamlog_transport::TlsPaths;
+pub use seamlog_transport::{TlsPaths, TlsPem};
 pub use seamlog_wire::{Certainty, Offset};
 pub use transaction::{Transaction, TransactionalBuilder, TransactionalProducer};
 
@@ -83,6 +84,7 @@ pub use transaction::{Transaction, TransactionalBuilder, TransactionalProducer};
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 #[doc = include_str!("../../README.md")]
+#[doc = include_str!("../../docs/guides/connect.md")]
 #[doc = include_str!("../../docs/guides/produce.md")]
 #[doc = include_str!("../../docs/guides/consume.md")]
 #[doc = include_str!("../../docs/guides/transactions.md")]

@@ -2,14 +2,16 @@
 
 use super::control::Positions;
 use super::range::{RangeReader, ReadEvent};
-use super::{BatchCursor, ConsumerBuilder, ReadFrom};
+use super::{BatchCursor, ConsumerBuilder, ReadFrom, Start};
 use crate::client::Offsets;
 use crate::connection::RouterConnector;
 use crate::error::{ConsumeError, Error, require, require_range};
 use crate::metrics::Counters;
 use crate::query::{self, FoundTopic, RangeQuery};
+use crate::runtime_watch::RuntimeWatch;
 use futures::StreamExt;
 use futures::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
+use parking_lot::Mutex;
 use seamlog_sdk_core::tail::TailFailure;
 use seamlog_transport::clock::Clock;
 use seamlog_wire::Offset;
@@ -26,8 +28,12 @@ use std::time::Duration;
 const MIN_BUFFER_BYTES: u64 = 64 << 10;
 
 /// The connection and the settings that the range readers of one consumer share.
+#[derive(Clone)]
 pub(crate) struct TopicSource {
     pub connector: Arc<RouterConnector>,
+    /// The client's connection. Only a call that the application awaits may use it, because a dial
+    /// that nobody polls would block the client's producers.
+    pub client_connector: Arc<RouterConnector>,
     pub clock: Clock,
     pub topic: Arc<str>,
     /// The topic that had this name when the consumer was built. The consumer reads no other.
@@ -63,8 +69,9 @@ type RangeEvents = BoxStream<'static, (u32, Result<ReadEvent, TailFailure>)>;
 
 pub(crate) struct TopicReader {
     pub source: Arc<TopicSource>,
-    /// The merged events of the ranges that are being read.
-    ranges: SelectAll<Abortable<RangeEvents>>,
+    /// The merged events of the ranges that are being read. Nobody takes this lock or that of
+    /// `growth`: they only make a consumer `Sync`.
+    ranges: Mutex<SelectAll<Abortable<RangeEvents>>>,
     /// The handle that stops each added range, by range index. It stays after the range has ended.
     aborts: BTreeMap<u32, AbortHandle>,
     /// Empty for a group member, which keeps its own positions.
@@ -72,7 +79,9 @@ pub(crate) struct TopicReader {
     /// The topic's number of ranges. It rises only through `growth`.
     pub(super) range_count: u32,
     /// Yields newer numbers of ranges, while the reader follows the whole topic.
-    growth: Option<BoxStream<'static, u32>>,
+    growth: Option<Mutex<BoxStream<'static, u32>>>,
+    /// The runtime of the first poll, whose timers the ranges hold.
+    runtime: Option<RuntimeWatch>,
 }
 
 impl fmt::Debug for TopicReader {
@@ -89,13 +98,16 @@ impl TopicReader {
             Some(index) => index..index + 1,
             None => 0..reader.source.found.ranges,
         };
-        for range in indices {
-            reader.restart(range, settings.from);
+        let starts = Start::pin_all(&reader.source, indices, settings.from).await;
+        let failed = Error::during(format!("find the end of {:?}", settings.topic));
+        for (range, start) in starts.map_err(failed)? {
+            reader.restart(range, start);
         }
         if settings.follow && settings.range.is_none() {
             let source = &reader.source;
             let routers = Arc::clone(&source.connector);
-            reader.growth = Some(query::range_counts(routers, &source.topic, source.found.id));
+            let counts = query::range_counts(routers, &source.topic, source.found.id);
+            reader.growth = Some(Mutex::new(counts));
         }
         Ok(reader)
     }
@@ -127,6 +139,7 @@ impl TopicReader {
         Ok(TopicReader {
             source: Arc::new(TopicSource {
                 connector,
+                client_connector: Arc::clone(shared),
                 clock: client.inner.clock,
                 topic: settings.topic.as_str().into(),
                 found,
@@ -136,11 +149,12 @@ impl TopicReader {
                 request_timeout,
                 counters: Arc::clone(&client.inner.counters),
             }),
-            ranges: SelectAll::new(),
+            ranges: Mutex::default(),
             aborts: BTreeMap::new(),
             positions: Positions::default(),
             range_count: found.ranges,
             growth: None,
+            runtime: None,
         })
     }
 
@@ -155,6 +169,9 @@ impl TopicReader {
         let state = Some((start, Arc::clone(&self.source), false));
         let attempts = stream::unfold(state, move |state| async move {
             let (start, source, reported) = state?;
+            if reported {
+                tokio::time::sleep(query::RETRY_PAUSE).await;
+            }
             let attempt = start();
             Some(match attempt.await {
                 Ok(from) => (read_all(RangeReader::new(source, range, from)), None),
@@ -172,7 +189,7 @@ impl TopicReader {
         let (events, abort) = stream::abortable(events.boxed());
         let replaced = self.aborts.insert(range, abort);
         assert!(replaced.is_none(), "range {range} is read twice");
-        self.ranges.push(events);
+        self.ranges.get_mut().push(events);
     }
 
     /// Stops reading the range with this index, if it was added, and drops its undelivered batches.
@@ -180,13 +197,20 @@ impl TopicReader {
         self.aborts.remove(&range).inspect(AbortHandle::abort);
     }
 
+    fn stop(&mut self) {
+        self.ranges.get_mut().clear();
+        self.growth = None;
+        self.runtime = None;
+        self.positions = Positions::default();
+    }
+
     /// Reads added ranges from their start, because all their records are newer than the reader.
     fn read_added_ranges(&mut self, cx: &mut Context<'_>) {
         while let Some(growth) = &mut self.growth
-            && let Poll::Ready(Some(count)) = growth.poll_next_unpin(cx)
+            && let Poll::Ready(Some(count)) = growth.get_mut().poll_next_unpin(cx)
         {
             for range in self.range_count..count {
-                self.restart(range, ReadFrom::Earliest);
+                self.restart(range, Start::At(ReadFrom::Earliest));
             }
             self.range_count = self.range_count.max(count);
         }
@@ -209,8 +233,20 @@ impl TopicReader {
         cx: &mut Context<'_>,
         mut skipped: impl FnMut(u32, Offset),
     ) -> Poll<Option<Result<BatchCursor, ConsumeError>>> {
+        if self
+            .runtime
+            .get_or_insert_with(RuntimeWatch::start)
+            .has_shut_down()
+        {
+            // A poll of those timers would panic.
+            let detail = "the consumer's runtime shut down; build a new consumer";
+            let error = WireError::refused(ErrorCode::Unavailable, detail);
+            let range = self.aborts.keys().next().copied().unwrap_or(0);
+            self.stop();
+            return Poll::Ready(Some(Err(ConsumeError::Refused { range, error })));
+        }
         self.read_added_ranges(cx);
-        while let Some((range, event)) = ready!(self.ranges.poll_next_unpin(cx)) {
+        while let Some((range, event)) = ready!(self.ranges.get_mut().poll_next_unpin(cx)) {
             let event = event.inspect(|event| self.positions.advance(range, event));
             return Poll::Ready(Some(match event {
                 Ok(ReadEvent::Opened(_)) => continue,
@@ -228,9 +264,7 @@ impl TopicReader {
                     error: error.into(),
                 }),
                 Err(failure) => {
-                    self.ranges.clear();
-                    self.growth = None;
-                    self.positions = Positions::default();
+                    self.stop();
                     Err(consume_error(self.source.topic.to_string(), range, failure))
                 }
             }));

@@ -9,14 +9,17 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 use tokio::sync::oneshot;
 
-/// The outcome of a record that was sent with [`send_due`](crate::Producer::send_due).
+const TASK_DIED: &str =
+    "the producer's runtime shut down or its callback panicked; build a new producer";
+
+/// The outcome of a record from [`crate::Producer::submit_with_token`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Completion {
-    /// The caller's id for the record, as passed to `send_due`.
+    /// The caller's id for the record, as passed to `submit_with_token`.
     pub token: u64,
-    /// When the caller meant to send the record, as passed to `send_due`. It serves to measure
-    /// latency.
+    /// When the caller meant to send the record, as passed to `submit_with_token`. It serves to
+    /// measure latency.
     pub due: Instant,
     /// When the producer learned the outcome, before it ran any callback of the batch.
     pub done: Instant,
@@ -71,6 +74,10 @@ impl Future for SendHandle {
 
 /// Returns the error for the records that a range's task leaves without an outcome.
 pub(super) fn task_died() -> SendError {
-    let detail = "the producer's runtime shut down or its callback panicked";
-    SendError::unknown(ErrorCode::Unavailable, detail)
+    SendError::unknown(ErrorCode::Unavailable, TASK_DIED)
+}
+
+/// Returns the error for the records that come after a task has died.
+pub(super) fn task_is_gone() -> SendError {
+    SendError::refused(ErrorCode::Unavailable, TASK_DIED)
 }

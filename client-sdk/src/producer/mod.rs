@@ -4,6 +4,7 @@ mod builder;
 mod completion;
 mod diagnosis;
 mod failures;
+mod hold;
 mod inbox;
 mod inboxes;
 mod producer_loop;
@@ -12,6 +13,7 @@ mod traces;
 pub use builder::{MAX_IN_FLIGHT, ProducerBuilder};
 pub use completion::{Completion, SendHandle};
 pub use failures::FlushError;
+pub(crate) use hold::Hold;
 
 use crate::clock::{micros, timestamp_ms};
 use crate::connection::RouterConnector;
@@ -21,6 +23,7 @@ use crate::{Record, SendError, query};
 pub use completion::OutcomeReceiver;
 use failures::Failures;
 use futures::StreamExt;
+use hold::Gate;
 use inbox::RangeInbox;
 use inboxes::Inboxes;
 use parking_lot::Mutex;
@@ -55,7 +58,7 @@ use tokio::task::JoinHandle;
 /// producer.submit(Record::new("e"));
 /// producer.send_to(0, Record::new("f")).await?;
 /// producer.flush().await?;
-/// assert_eq!(producer.trouble(), None);
+/// assert_eq!((producer.topic(), producer.trouble()), (topic, None));
 /// assert_eq!((producer.ranges(), producer.buffered_bytes()), (1, 0));
 /// producer.close().await?;
 /// # Ok(()) });
@@ -221,6 +224,7 @@ impl Producer {
     /// behind earlier callers. Records with the same key are written in the order in which they
     /// were queued.
     ///
+    /// # Errors
     /// Fails if the record is too large, the buffer stays full for the whole deadline, or the
     /// producer is closed.
     pub async fn send(&self, record: Record) -> Result<SendHandle, SendError> {
@@ -228,7 +232,10 @@ impl Producer {
     }
 
     /// Like [`Producer::send`], but writes to the range with index `range`, whatever the key and
-    /// the settings say. Also fails if the topic has no such range.
+    /// the settings say.
+    ///
+    /// # Errors
+    /// Those of `send`, and `UnknownRange`.
     pub async fn send_to(&self, range: u32, record: Record) -> Result<SendHandle, SendError> {
         if range >= self.ranges() {
             let detail = format!(
@@ -267,10 +274,17 @@ impl Producer {
     }
 
     /// Like [`Producer::submit`], but cheaper: the outcome goes to the `on_complete` callback,
-    /// without which the call fails. The producer only passes `due` and `token` on to the callback,
-    /// and does not wait for `due`. After an error the record is not queued and the callback is not
-    /// called.
-    pub fn send_due(&self, record: Record, due: Instant, token: u64) -> Result<(), SendError> {
+    /// together with `due` and `token`. The producer does not wait for `due`.
+    ///
+    /// # Errors
+    /// Fails if the producer has no callback or is closed, the buffer is full, or the record is too
+    /// large. The record is then not queued, and the callback is not called.
+    pub fn submit_with_token(
+        &self,
+        record: Record,
+        due: Instant,
+        token: u64,
+    ) -> Result<(), SendError> {
         if self.shared.settings.on_complete.is_none() {
             let detail = "the producer has no callback; set one with on_complete when building it";
             return Err(SendError::refused(ErrorCode::InvalidArgument, detail));
@@ -281,6 +295,7 @@ impl Producer {
 
     /// Sends the open batches now, and waits until every record queued so far has its outcome.
     ///
+    /// # Errors
     /// Fails if any record's handle or callback has got an error since the last flush of this
     /// clone, whichever clone sent the record. Give each task that flushes a clone of its own, so
     /// that each hears of every failure. Cancel safe.
@@ -292,9 +307,17 @@ impl Producer {
     }
 
     /// Refuses further records, on all clones, and then flushes. The streams end afterwards.
+    ///
+    /// # Errors
+    /// Those of [`Producer::flush`].
     pub async fn close(&self) -> Result<(), FlushError> {
         self.shared.inboxes.close();
         self.flush().await
+    }
+
+    /// Returns the name of the topic.
+    pub fn topic(&self) -> &str {
+        &self.shared.settings.topic
     }
 
     /// Returns the number of ranges of the topic, even if the producer writes to only one.
@@ -358,6 +381,9 @@ impl Producer {
         }
         let inbox = &self.shared.inboxes[range];
         let mut queue = inbox.queue.lock();
+        if let Gate::Failed(error) = &queue.gate {
+            return Err(error.clone());
+        }
         if queue.closed {
             let detail = "the producer is closed";
             return Err(SendError::refused(ErrorCode::Unavailable, detail));

@@ -1,8 +1,9 @@
 //! The task that sends the batches of one range: the shell around a [`RangeProducer`].
 
 use super::ProducerShared;
-use super::completion::{Completion, OutcomeReceiver, task_died};
+use super::completion::{Completion, OutcomeReceiver, task_died, task_is_gone};
 use super::diagnosis::Diagnosis;
+use super::hold::Gate;
 use super::traces::{self, ProduceSpans};
 use crate::clock::micros;
 use crate::connection::{DialNumber, Handover, RouterConnection, RouterConnector, RouterStream};
@@ -139,15 +140,19 @@ impl ProducerLoop {
             let inbox = &self.shared.inboxes[self.range as usize];
             let (mut queue, machine) = (inbox.queue.lock(), &self.runner.machine);
             let gathers_until = queue.records.gathers_until(now, machine.unanswered());
+            let is_open = matches!(queue.gate, Gate::Open);
             // With `stop_on_failure` the machine must see each failure, so it expires all batches.
-            if !self.shared.settings.stop_on_failure
-                && let Some(expired) = queue.records.take_expired(now)
-            {
+            let expires_here = !self.shared.settings.stop_on_failure || !is_open;
+            if let Some((failed, error)) = queue.take_failed(now) {
+                drop(queue);
+                self.complete(failed.waiters, failed.cost, Err(error));
+            } else if expires_here && let Some(expired) = queue.records.take_expired(now) {
                 drop(queue);
                 let detail = "the record expired behind older batches; the cluster is slow or down";
                 let error = SendError::retry(ErrorCode::DeadlineExceeded, detail);
                 self.complete(expired.waiters, expired.cost, Err(error));
-            } else if machine.room() > 0
+            } else if is_open
+                && machine.room() > 0
                 && gathers_until.is_none()
                 && let Some(batch) = queue.records.take(now)
             {
@@ -329,7 +334,7 @@ impl ProducerLoop {
                     })
                 }
                 (OutcomeReceiver::Callback { .. }, None) => {
-                    unreachable!("send_due requires a callback")
+                    unreachable!("submit_with_token requires a callback")
                 }
             }
         }
@@ -429,6 +434,11 @@ impl ProducerLoop {
 impl Drop for ProducerLoop {
     fn drop(&mut self) {
         let inbox = &self.shared.inboxes[self.range as usize];
+        let mut queue = inbox.queue.lock();
+        if !queue.closed {
+            queue.gate = Gate::Failed(task_is_gone());
+        }
+        drop(queue);
         inbox.close();
         let left = std::iter::from_fn(|| inbox.queue.lock().records.take(Tick(0)));
         for batch in left {

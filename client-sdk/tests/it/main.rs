@@ -4,7 +4,9 @@
 #![allow(clippy::unwrap_used)]
 
 mod admin;
+mod api;
 mod compacted;
+mod connect;
 mod consume;
 mod deadlines;
 mod double;
@@ -16,4 +18,6 @@ mod helpers;
 mod pause;
 mod produce;
 mod refusals;
+mod runtimes;
 mod seek;
+mod transactions;

@@ -43,13 +43,14 @@ async fn a_certificate_from_another_ca_is_not_authorized() {
     other.issue("client", Role::Client).unwrap();
     // The client finds out before dialing that its own CA did not sign its certificate.
     let mut config = cluster.config();
-    config.tls.cert = other.paths("client").cert;
-    config.tls.key = other.paths("client").key;
-    assert!(matches!(Client::connect(config), Err(Error::Tls(_))));
+    let mut mixed = other.paths("client");
+    mixed.ca = cluster.ca.ca_cert();
+    config.tls = mixed.into();
+    assert!(matches!(Client::new(config), Err(Error::Tls(_))));
     // If the client also trusts only the other CA, the handshake fails.
     let mut config = cluster.config();
-    config.tls = other.paths("client");
-    let client = Client::connect(config).unwrap();
+    config.tls = other.paths("client").into();
+    let client = Client::new(config).unwrap();
     let error = client.offsets(TOPIC, 0).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::NotAuthorized), "{error}");
     let error = client.consumer(TOPIC).range(0).build().await.unwrap_err();
@@ -71,22 +72,24 @@ async fn one_router_that_rejects_the_certificate_is_skipped() {
         quic::endpoint("127.0.0.1:0".parse().unwrap(), &tls, &QuicConfig::default()).unwrap();
     let _accepting = Acceptor::new(strange.clone(), Duration::from_secs(5));
     let mut config = cluster.config();
-    config.tls.ca = cluster.dir.path().join("both.crt");
+    let mut files = cluster.ca.paths("client");
+    files.ca = cluster.dir.path().join("both.crt");
     let both =
         [cluster.ca.ca_cert(), other.ca_cert()].map(|path| std::fs::read_to_string(path).unwrap());
-    std::fs::write(&config.tls.ca, both.concat()).unwrap();
+    std::fs::write(&files.ca, both.concat()).unwrap();
+    config.tls = files.into();
     let addr = strange.local_addr().unwrap();
     config.routers.push(peer("router-9", addr));
     // Each client starts with a random router.
     for n in 0..8 {
-        let client = Client::connect(config.clone()).unwrap();
+        let client = Client::new(config.clone()).unwrap();
         let producer = start_producer(client.producer(TOPIC).linger(Duration::ZERO)).await;
         assert_eq!(write(&producer, "x").await.unwrap().offset, Offset(n));
         let mut consumer = start_consumer(client.consumer(TOPIC).range(0).follow(false)).await;
         assert_eq!(consumer.next().await.unwrap().unwrap().offset, Offset(0));
     }
     config.routers.retain(|router| router.name == "router-9");
-    let client = Client::connect(config).unwrap();
+    let client = Client::new(config).unwrap();
     let error = client.offsets(TOPIC, 0).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::NotAuthorized), "{error}");
 }
@@ -100,17 +103,19 @@ async fn administration_without_trust_fails_at_once() {
     let other = DevCa::create(cluster.dir.path().join("other")).unwrap();
     other.issue("client", Role::Client).unwrap();
     let mut distrusting = cluster.config();
-    distrusting.tls = other.paths("client");
+    distrusting.tls = other.paths("client").into();
     // This client trusts both CAs, but metad does not know the CA that signed its certificate.
     let mut distrusted = distrusting.clone();
-    distrusted.tls.ca = cluster.dir.path().join("both.crt");
+    let mut files = other.paths("client");
+    files.ca = cluster.dir.path().join("both.crt");
     let both =
         [cluster.ca.ca_cert(), other.ca_cert()].map(|path| std::fs::read_to_string(path).unwrap());
-    std::fs::write(&distrusted.tls.ca, both.concat()).unwrap();
+    std::fs::write(&files.ca, both.concat()).unwrap();
+    distrusted.tls = files.into();
     let refused = "our certificate was refused";
     for (mut config, remedy) in [(distrusting, "check the CA"), (distrusted, refused)] {
         config.request_timeout_ms = 600_000;
-        let admin = Client::connect(config).unwrap().operator();
+        let admin = Client::new(config).unwrap().operator();
         let call = admin.create_topic("new", seamlog::unstable::TopicConfig::default());
         let error = in_time(call).await.unwrap_err();
         assert_eq!(error.code(), Some(ErrorCode::NotAuthorized), "{error}");
@@ -137,7 +142,7 @@ async fn an_unreachable_metad_gives_a_definite_error_with_all_addresses() {
     let addrs = listeners.map(|listener| listener.local_addr().unwrap());
     let member = |(id, addr)| peer(&format!("metad-{id}"), addr);
     config.metad = (1..).zip(addrs).map(member).collect();
-    let admin = Client::connect(config).unwrap().operator();
+    let admin = Client::new(config).unwrap().operator();
     let error = admin
         .create_topic("new", seamlog::unstable::TopicConfig::default())
         .await
@@ -156,15 +161,15 @@ async fn settings_that_cannot_work_are_refused_at_once() {
     let mut nobody = good.clone();
     nobody.metad.clear();
     nobody.routers.clear();
-    assert!(matches!(Client::connect(nobody), Err(Error::NoPeers(_))));
+    assert!(matches!(Client::new(nobody), Err(Error::NoPeers(_))));
     let mut no_file = good.clone();
-    no_file.tls.cert = cluster.dir.path().join("absent.crt");
-    let error = Client::connect(no_file).unwrap_err().to_string();
+    no_file.tls = cluster.ca.paths("absent").into();
+    let error = Client::new(no_file).unwrap_err().to_string();
     assert!(error.contains("absent.crt"), "{error}");
     // Admin calls need no router, but a producer does.
     let mut no_router = good;
     no_router.routers.clear();
-    let client = Client::connect(no_router).unwrap();
+    let client = Client::new(no_router).unwrap();
     client.operator().status().await.unwrap();
     let error = client.producer(TOPIC).build().await.unwrap_err();
     assert!(error.to_string().contains("router"), "{error}");
@@ -207,7 +212,7 @@ async fn a_consumer_that_does_not_follow_gives_up_on_a_dead_cluster() {
     write(&producer, "x").await.unwrap();
     let mut config = cluster.hasty_config();
     config.request_timeout_ms = 1_000;
-    let client = Client::connect(config).unwrap();
+    let client = Client::new(config).unwrap();
     let mut bounded = start_consumer(client.consumer(TOPIC).range(0).follow(false)).await;
     let mut following = start_consumer(client.consumer(TOPIC).range(0)).await;
     cluster.kill(0);

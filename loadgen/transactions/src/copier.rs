@@ -30,7 +30,7 @@ async fn main() -> Result<()> {
     let mut config = ClientConfig::load(std::env::var_os("SEAM_CONFIG").context("no cluster")?)?;
     config.request_timeout_ms = CALL_TIMEOUT.as_millis() as u64;
     let mut copier = Copier {
-        client: Client::connect(config)?,
+        client: Client::new(config)?,
         input,
         output,
         group,
@@ -53,7 +53,7 @@ impl Copier {
             let offsets = producer.committed_offsets(&self.group, &self.input).await?;
             let mut consumer = self.client.consumer(&self.input).build().await?;
             for (range, offset) in offsets {
-                consumer.seek(range, ReadFrom::Offset(offset))?;
+                consumer.seek(range, ReadFrom::Offset(offset)).await?;
             }
             loop {
                 let mut inputs = Vec::new();

@@ -39,7 +39,7 @@ pub struct Probe {
 impl Lab {
     /// Returns a client for changes to the cluster. Unlike a probe, it waits out a slow election.
     pub(crate) fn operator(&self) -> Result<seamlog::unstable::Operator> {
-        Ok(Client::connect(self.client_config()?)?.operator())
+        Ok(Client::new(self.client_config()?)?.operator())
     }
 
     /// Returns a probe that has not connected yet.
@@ -47,8 +47,8 @@ impl Lab {
         let mut config = self.client_config()?;
         config.request_timeout_ms = REQUEST_TIMEOUT.as_millis() as u64;
         Ok(Probe {
-            tls: TlsMaterial::load(&config.tls)?,
-            client: Client::connect(config)?,
+            tls: TlsMaterial::load(config.tls.files().expect("a lab has files"))?,
+            client: Client::new(config)?,
             members: self.select("metad")?,
             is_on_etcd: self.topology()?.etcd.is_some(),
             old_incarnation: 0,
