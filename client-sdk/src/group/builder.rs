@@ -2,21 +2,25 @@
 
 use super::feed::Feed;
 use super::member_loop::MemberLoop;
+use super::ownership::MemberShared;
 use super::upkeep::LogNeeds;
-use super::{GroupConsumer, log, thread};
+use super::{GroupConsumer, TransactionalConsumer, log, thread};
 use crate::clock::micros;
 use crate::consumer::{ConsumerBuilder, ReadFrom, TopicReader};
 use crate::error::{Error, require, require_in};
-use seamlog_group::log::{SNAPSHOT_BYTES, SNAPSHOT_RECORDS};
+use seamlog_group::member::MIN_SESSION_MS;
 use seamlog_group::state::MAX_LABEL_BYTES;
 use seamlog_sdk_core::group::member::MemberSettings;
 use seamlog_wire::admin::MAX_SESSION_MS;
+use seamlog_wire::txn::Isolation;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
+const AUTO_COMMIT: Duration = Duration::from_secs(1);
 const SESSION_TIMEOUT: std::ops::RangeInclusive<Duration> =
-    Duration::from_millis(500)..=Duration::from_millis(MAX_SESSION_MS);
+    Duration::from_millis(MIN_SESSION_MS)..=Duration::from_millis(MAX_SESSION_MS);
 /// The length of the queue from a consumer to its task. Only cancelled calls leave requests in it.
 const QUEUED_REQUESTS: usize = 4;
 
@@ -47,6 +51,8 @@ pub struct GroupConsumerBuilder {
     consumer: ConsumerBuilder,
     /// The group's name.
     group: String,
+    /// The topics beside that of `consumer`.
+    other_topics: BTreeSet<String>,
     // The setter of the same name explains each of the following fields.
     label: String,
     instance: Option<String>,
@@ -62,20 +68,37 @@ impl GroupConsumerBuilder {
     pub(crate) fn new(consumer: ConsumerBuilder, group: String) -> Self {
         GroupConsumerBuilder {
             group,
+            other_topics: BTreeSet::new(),
             label: format!("pid {}", std::process::id()),
             instance: None,
             expire_ms: None,
             session_timeout: Duration::from_secs(10),
-            auto_commit: Some(Duration::from_secs(1)),
+            auto_commit: Some(AUTO_COMMIT),
             release_patience: Duration::from_secs(5),
             commit_timeout: consumer.client.request_timeout(),
             consumer,
         }
     }
 
+    /// Makes the member read `topic` too. The members of a group may read different topics.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, topic| {
+    /// # let (group, refunds) = (topic, &format!("{topic}-refunds"));
+    /// client.admin().create_topic(refunds, seamlog::TopicOptions::default()).await?;
+    /// let mut consumer = client.consumer(refunds).group(group).and_topic(topic).build().await?;
+    /// assert_eq!(&*consumer.next().await.unwrap()?.topic, topic);
+    /// # Ok(()) });
+    /// ```
+    pub fn and_topic(mut self, topic: impl Into<String>) -> Self {
+        self.other_topics.insert(topic.into());
+        self.other_topics.remove(&self.consumer.topic);
+        self
+    }
+
     /// Sets where to start in a range without a committed offset. Default: earliest. The member
     /// commits this start at once, even without auto commit, so that a later owner starts there
-    /// too.
+    /// too. `Latest` and `Last` count from the end that the range has during `build`.
     pub fn from(mut self, from: ReadFrom) -> Self {
         self.consumer.from = from;
         self
@@ -95,7 +118,7 @@ impl GroupConsumerBuilder {
     }
 
     /// Gives the member a name that stays the same across restarts, in place of its label. The
-    /// member then replaces an earlier one of that name and topic at once, so a program that was
+    /// member then replaces an earlier one of that name at once, so a program that was
     /// killed does not wait for its own session timeout. If the earlier one still runs, it delivers
     /// records until it learns of that, and stops with [`Replaced`](crate::GroupError::Replaced).
     ///
@@ -175,45 +198,74 @@ impl GroupConsumerBuilder {
     }
 
     /// Creates the group if it is missing, and starts to join it in the background. The consumer
-    /// gets ranges as other members release them. Fails if a setting is invalid, the topic is
-    /// unknown, the client may not read the group, or the cluster or the log is unreachable.
+    /// gets ranges as other members release them.
+    ///
+    /// # Errors
+    /// Fails if a setting is invalid, a topic is unknown, the client may not read the group, the
+    /// cluster or the group's log is unreachable, or the cluster's upgrade from 0.3.0 is unfinished.
     pub async fn build(mut self) -> Result<GroupConsumer, Error> {
         self.validate()?;
         // With this interval the member leaves a dead router before its lease ends.
         let ping_ms = self.session_timeout.as_millis() as u64 / 10 * 3;
         self.consumer.ping_ms = Some(ping_ms);
         log::check_name(&self.group)?;
-        let ConsumerBuilder { client, topic, .. } = &self.consumer;
-        let reader = TopicReader::connect(&self.consumer, true).await?;
-        let settings = MemberSettings {
+        let mut readers = vec![TopicReader::connect(&self.consumer, true).await?];
+        for topic in &self.other_topics {
+            readers.push(readers[0].beside(&self.consumer.client, topic).await?);
+        }
+        let sources = readers.iter().map(|it| &it.source);
+        let topics = Vec::from_iter(sources.map(|it| log::subscription(&it.topic, it.found)));
+        let client = thread::client_for(&self.consumer.client, ping_ms)?;
+        let needs = LogNeeds {
+            client: client.clone(),
             group: self.group.clone(),
-            subscription: log::subscription(topic, reader.source.found),
-            is_instance: self.instance.is_some(),
-            label: self.instance.unwrap_or(self.label),
+            consumed: self.consumer.topic,
+            expire_ms: self.expire_ms,
+            session_ms: self.session_timeout.as_millis() as u64,
+        };
+        let opening = thread::spawn(needs.open_for_member(self.other_topics));
+        let shared = Arc::new(MemberShared {
+            group: self.group,
+            log: opening.await.expect("the members' thread never ends")?,
+            id: format!("{:032x}", rand::random::<u128>()),
+            clock: client.inner.clock,
+            ownership: Default::default(),
+            consumer_waker: Default::default(),
+            progressed: Default::default(),
+            stopped: Default::default(),
+        });
+        let feed = Feed::start(Arc::clone(&shared), readers, self.consumer.from).await;
+        let settings = MemberSettings {
+            group: shared.group.clone(),
+            id: shared.id.clone(),
+            topics,
+            label: self.instance.clone().unwrap_or(self.label),
+            instance: self.instance,
             session_timeout_us: micros(self.session_timeout),
             auto_commit_us: self.auto_commit.map(micros),
             release_patience_us: micros(self.release_patience),
             commit_deadline_us: micros(self.commit_timeout),
-            snapshot_records: SNAPSHOT_RECORDS,
-            snapshot_bytes: SNAPSHOT_BYTES,
         };
-        let needs = LogNeeds {
-            client: thread::client_for(client, ping_ms)?,
-            group: self.group,
-            consumed: topic.clone(),
-            expire_ms: self.expire_ms,
-            session_ms: self.session_timeout.as_millis() as u64,
-        };
-        let connecting = thread::RUNTIME.spawn(MemberLoop::connect(needs, settings));
-        let member = connecting.await.expect("the members' thread never ends")?;
-        let shared = Arc::clone(&member.shared);
         let (requests, inbox) = mpsc::channel(QUEUED_REQUESTS);
-        thread::RUNTIME.spawn(member.run(inbox));
+        thread::spawn(MemberLoop::run(client, settings, Arc::clone(&shared), inbox));
         Ok(GroupConsumer {
-            feed: Feed::new(Arc::clone(&shared), reader, self.consumer.from),
+            feed,
             shared,
             requests: Some(requests),
             auto_commits: self.auto_commit.is_some(),
         })
+    }
+
+    /// Like [`Self::build`], for a member whose records count as processed only when a transaction
+    /// has committed them.
+    ///
+    /// # Errors
+    /// Those of `build`. Also fails after `isolation(Isolation::Uncommitted)`.
+    pub async fn build_transactional(mut self) -> Result<TransactionalConsumer, Error> {
+        let message = "a transactional member reads only committed records: leave out isolation";
+        require(self.consumer.isolation == Isolation::Committed, message)?;
+        // It only steps over the markers that follow the records of committed batches.
+        self.auto_commit.get_or_insert(AUTO_COMMIT);
+        self.build().await.map(TransactionalConsumer)
     }
 }

@@ -1,48 +1,86 @@
 //! Reads the ranges that a member owns, on the application's task, and hands out what the member
-//! may deliver. `range` is an index in the topic, and `term` one period of owning a range.
+//! may deliver. `term` is one period of owning a range.
 
+use super::GroupEvent;
 use super::ownership::{AssignedRange, MemberShared, Permission};
-use super::{GroupEvent, GroupRecord};
-use crate::consumer::{BatchCursor, ReadFrom, TopicReader, high_watermark, resolve};
-use crate::{ConsumeError, ConsumedRecord};
+use crate::consumer::{BatchCursor, ReadFrom, Start, TopicReader, TopicSource, high_watermark};
+use crate::{ConsumeError, ConsumedRecord, Error};
+use seamlog_group::membership::RangeKey;
 use seamlog_sdk_core::group::progress::{Finish, Position};
 use seamlog_wire::msg::TailFrom;
-use seamlog_wire::{ErrorCode, Offset, WireError};
+use seamlog_wire::{ErrorCode, Offset, TopicId, WireError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+/// A record that counts as delivered in this term of its range.
+pub struct Delivery {
+    pub record: ConsumedRecord,
+    pub key: RangeKey,
+    pub term: u64,
+}
+
+/// Offsets that nobody can read. They end before `next`.
+#[derive(Clone, Copy)]
+pub struct Gap {
+    key: RangeKey,
+    term: u64,
+    next: Offset,
+}
+
 pub struct Feed {
-    shared: Arc<MemberShared>,
-    /// Where to start in a range without a committed offset.
-    from: ReadFrom,
-    /// Reads the owned ranges that are neither moving nor paused.
-    pub reader: TopicReader,
-    /// The term of each range in `reader`.
-    terms: BTreeMap<u32, u64>,
+    pub shared: Arc<MemberShared>,
+    /// Where to start in a range without a committed offset. Added ranges have no entry.
+    starts: BTreeMap<RangeKey, Start>,
+    /// Each topic's reader of the owned ranges that are neither moving nor paused.
+    pub readers: BTreeMap<TopicId, TopicReader>,
+    /// The topic whose reader had the last turn.
+    turn: TopicId,
+    /// The term of each range in `readers`.
+    terms: BTreeMap<RangeKey, u64>,
     /// The owned ranges at the last [`Self::sync`].
-    pub owned: BTreeMap<u32, AssignedRange>,
+    pub owned: BTreeMap<RangeKey, AssignedRange>,
     /// The owned ranges as the application knows them from its events. `None` if that equals
     /// `owned`.
-    announced: Option<BTreeMap<u32, AssignedRange>>,
+    announced: Option<BTreeMap<RangeKey, AssignedRange>>,
     /// The ranges that the application has paused, owned or not.
-    pub paused: BTreeSet<u32>,
+    pub paused: BTreeSet<RangeKey>,
     /// The batch whose records are being delivered.
-    chunk: Option<BatchCursor>,
-    /// The reader's error and, if that reports a gap, the term of its range. No record overtakes
-    /// it.
-    pub error: Option<(ConsumeError, u64)>,
+    chunk: Option<(RangeKey, BatchCursor)>,
+    /// A reader's error, and the gap that it reports. No record overtakes it.
+    pub error: Option<(ConsumeError, Option<Gap>)>,
     /// The ranges and terms whose delivered records count as processed at the application's next
     /// call.
-    implied: Vec<(u32, u64)>,
+    pub implied: Vec<(RangeKey, u64)>,
 }
 
 impl Feed {
-    pub fn new(shared: Arc<MemberShared>, reader: TopicReader, from: ReadFrom) -> Self {
+    /// Pins `from` in all ranges, because the member may get any of them later.
+    pub async fn start(shared: Arc<MemberShared>, readers: Vec<TopicReader>, from: ReadFrom) -> Self {
+        let mut starts = BTreeMap::new();
+        for TopicReader { source, .. } in &readers {
+            let (topic, all) = (source.found.id, 0..source.found.ranges);
+            // The group may have commits everywhere, so this must not keep the member from the
+            // ranges that work.
+            let pinned = Start::pin_all(source, all.clone(), from).await;
+            let pinned = pinned.unwrap_or_else(|error| {
+                let message = "cannot find the ends now; a range without a commit starts later";
+                tracing::warn!(topic = %source.topic, %error, "{message}");
+                all.map(|range| (range, Start::At(from))).collect()
+            });
+            let keyed = |(range, start)| (RangeKey { topic, range }, start);
+            starts.extend(pinned.into_iter().map(keyed));
+        }
+        for (&key, &start) in starts.iter().filter(|_| from == ReadFrom::Latest) {
+            if let Start::At(ReadFrom::Offset(end)) = start {
+                shared.ownership.lock().latest.insert(key, end);
+            }
+        }
         Feed {
             shared,
-            from,
-            reader,
+            starts,
+            readers: BTreeMap::from_iter(readers.into_iter().map(|it| (it.source.found.id, it))),
+            turn: TopicId(0),
             terms: BTreeMap::new(),
             owned: BTreeMap::new(),
             announced: None,
@@ -51,6 +89,22 @@ impl Feed {
             error: None,
             implied: Vec::new(),
         }
+    }
+
+    pub fn source_of(&self, topic: &str) -> Result<&Arc<TopicSource>, Error> {
+        let mut sources = self.readers.values().map(|it| &it.source);
+        sources.find(|it| &*it.topic == topic).ok_or_else(|| {
+            Error::Setting(format!("the member does not read the topic {topic:?}"))
+        })
+    }
+
+    pub fn topic_of(&self, key: RangeKey) -> String {
+        self.readers[&key.topic].source.topic.to_string()
+    }
+
+    fn reader(&mut self, topic: TopicId) -> &mut TopicReader {
+        let reader = self.readers.get_mut(&topic);
+        reader.expect("a member begins only ranges of its topics")
     }
 
     pub fn finish_implied(&mut self) {
@@ -93,39 +147,44 @@ impl Feed {
         Ok(())
     }
 
-    fn add_reader(&mut self, range: u32, term: u64, next: Option<Offset>) {
-        let from = next.map_or(self.from, ReadFrom::Offset);
+    fn add_reader(&mut self, key: RangeKey, term: u64, next: Option<Offset>) {
+        let from = self.starts.get(&key).copied();
+        let from = from.unwrap_or(Start::At(ReadFrom::Earliest));
         let shared = Arc::clone(&self.shared);
-        let source = Arc::clone(&self.reader.source);
-        self.reader.add(range, move || {
+        let reader = self.reader(key.topic);
+        let source = Arc::clone(&reader.source);
+        reader.add(key.range, move || {
             let shared = Arc::clone(&shared);
             let source = Arc::clone(&source);
             async move {
-                let start = resolve(&source, range, from).await?;
+                if let Some(next) = next {
+                    return Ok(TailFrom::Offset(next));
+                }
+                let start = from.offset(&source, key.range).await?;
                 // The member commits its start, so a start beyond the end would stop the group.
-                if let (None, ReadFrom::Offset(_)) = (next, from) {
-                    let end = high_watermark(&source, range).await?;
+                if let Start::At(ReadFrom::Offset(_)) = from {
+                    let end = high_watermark(&source, key.range).await?;
                     if start > end {
                         let detail = format!("offset {start} is too high; start at {end} or below");
                         return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
                     }
                 }
-                shared.ownership.lock().set_start(range, term, start);
+                shared.ownership.lock().set_start(key, term, start);
                 shared.progressed.notify_one();
                 Ok(TailFrom::Offset(start))
             }
         });
     }
 
-    fn remove_reader(&mut self, range: u32) {
-        self.terms.remove(&range);
-        self.reader.remove(range);
-        self.chunk.take_if(|chunk| chunk.batch.range == range);
+    fn remove_reader(&mut self, key: RangeKey) {
+        self.terms.remove(&key);
+        self.reader(key.topic).remove(key.range);
+        self.chunk.take_if(|(of, _)| *of == key);
     }
 
     /// Takes over the term that the application's seek has begun, without an event. Otherwise an
     /// application that seeks at each `Assigned` would never get a record.
-    pub fn on_seek(&mut self, range: u32) {
+    pub fn on_seek(&mut self, range: RangeKey) {
         let mut ownership = self.shared.ownership.lock();
         ownership.lost.remove(&range);
         let Some(new) = ownership.ranges.get(&range) else {
@@ -133,100 +192,130 @@ impl Feed {
         };
         let known = self.announced.iter_mut().chain([&mut self.owned]);
         for old in known.filter_map(|ranges| ranges.get_mut(&range)) {
-            (old.term, old.from) = (new.term, new.from);
+            old.term = new.term;
         }
     }
 
     /// Returns the next change of the owned ranges that the application has not heard of.
-    pub fn next_change(&mut self) -> Option<GroupEvent> {
+    fn next_change<R>(&mut self) -> Option<GroupEvent<R>> {
         let announced = self.announced.as_mut()?;
-        let has_ended = |range: &u32, old: &mut AssignedRange| {
+        let has_ended = |range: &RangeKey, old: &mut AssignedRange| {
             self.owned.get(range).is_none_or(|new| new.term != old.term)
         };
-        if let Some((range, _)) = announced.extract_if(.., has_ended).next() {
-            return Some(GroupEvent::Revoked { range });
+        let ended = announced.extract_if(.., has_ended).next();
+        if let Some((key, _)) = ended {
+            let (topic, range) = (self.topic_of(key), key.range);
+            return Some(GroupEvent::Revoked { topic, range });
         }
         let changed = self.owned.iter().find(|(range, new)| {
             announced
                 .get(range)
                 .map_or(!new.is_moving, |old| old != *new)
         });
-        let Some((&range, &new)) = changed else {
+        let Some((&key, &new)) = changed else {
             self.announced.take_if(|announced| *announced == self.owned);
             return None;
         };
-        announced.insert(range, new);
+        announced.insert(key, new);
+        let (topic, range) = (self.topic_of(key), key.range);
         if new.is_moving {
-            return Some(GroupEvent::Revoking { range });
+            return Some(GroupEvent::Revoking { topic, range });
         }
         let fencing_token = self.shared.fencing_token(new.term);
         Some(GroupEvent::Assigned {
+            topic,
             range,
             fencing_token,
         })
     }
 
-    /// Polls for a record that the member may deliver, and its term. Yields `None` if an error is
-    /// next. While the member has no lease or no range, the background task wakes the caller.
-    pub fn poll_record(
+    /// Yields the next change of the ranges, or else the record that `poll` yields.
+    pub fn poll_event<R>(
         &mut self,
         cx: &mut Context<'_>,
-        finish: Finish,
-    ) -> Poll<Option<(ConsumedRecord, u64)>> {
-        while self.error.is_none() {
-            let Some(offset) = self.chunk.as_ref().and_then(BatchCursor::peek_offset) else {
-                self.chunk = None;
-                let skipped = |range, next| {
-                    let term = self.terms[&range];
-                    self.shared.advance(range, term, |it| it.pass(next));
-                };
-                match ready!(self.reader.poll_and_note(cx, skipped)) {
-                    None => return Poll::Pending,
-                    Some(Ok(chunk)) => self.chunk = Some(chunk),
-                    Some(Err(error)) => {
-                        let term = gap_in(&error).map_or(0, |(range, _)| self.terms[&range]);
-                        self.error = Some((error, term));
-                    }
+        poll: fn(&mut Feed, &mut Context<'_>) -> Poll<Option<R>>,
+    ) -> Poll<Option<GroupEvent<R>>> {
+        match self.next_change() {
+            None => poll(self, cx).map(|record| record.map(GroupEvent::Record)),
+            change => Poll::Ready(change),
+        }
+    }
+
+    /// Polls the topics in turn until one fills `chunk` or `error`.
+    fn poll_readers(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        for _ in 0..self.readers.len() {
+            let later = self.readers.range(TopicId(self.turn.0 + 1)..);
+            let next = later.chain(&self.readers).next();
+            let topic = *next.expect("a member has a topic").0;
+            self.turn = topic;
+            let key = |range| RangeKey { topic, range };
+            let skipped = |range, next| {
+                let term = self.terms[&key(range)];
+                self.shared.advance(key(range), term, |it| it.pass(next));
+            };
+            let reader = self.readers.get_mut(&topic).expect("it was just found");
+            match reader.poll_and_note(cx, skipped) {
+                Poll::Pending | Poll::Ready(None) => continue,
+                Poll::Ready(Some(Ok(chunk))) => self.chunk = Some((key(chunk.batch.range), chunk)),
+                Poll::Ready(Some(Err(error))) => {
+                    let gap = gap_in(&error).map(|(range, next)| Gap {
+                        key: key(range),
+                        term: self.terms[&key(range)],
+                        next,
+                    });
+                    self.error = Some((error, gap));
                 }
+            }
+            return Poll::Ready(());
+        }
+        Poll::Pending
+    }
+
+    /// Polls for a record that the member may deliver. Yields `None` if an error is next. While the
+    /// member has no lease or no range, the background task wakes the caller.
+    pub fn poll_record(&mut self, cx: &mut Context<'_>, finish: Finish) -> Poll<Option<Delivery>> {
+        while self.error.is_none() {
+            let chunk = self.chunk.as_mut();
+            let next = chunk.and_then(|(key, it)| Some((*key, it.peek_offset()?, it)));
+            let Some((key, offset, chunk)) = next else {
+                self.chunk = None;
+                ready!(self.poll_readers(cx));
                 continue;
             };
-            let range = self.chunk.as_ref().expect("it has a record").batch.range;
             let now = self.shared.clock.now();
-            let term = self.terms[&range];
-            let permission =
-                self.shared
-                    .ownership
-                    .lock()
-                    .try_deliver(now, (range, term), offset, finish);
+            let term = self.terms[&key];
+            let mut ownership = self.shared.ownership.lock();
+            let permission = ownership.try_deliver(now, (key, term), offset, finish);
+            drop(ownership);
             match permission {
                 Permission::Granted => {
-                    if finish == Finish::Implied && self.implied.last() != Some(&(range, term)) {
-                        self.implied.push((range, term));
+                    if finish == Finish::Implied && self.implied.last() != Some(&(key, term)) {
+                        self.implied.push((key, term));
                     }
-                    let record = self.chunk.as_mut().and_then(BatchCursor::next);
-                    return Poll::Ready(Some((record.expect("it has a record"), term)));
+                    let record = chunk.next().expect("it has a record");
+                    return Poll::Ready(Some(Delivery { record, key, term }));
                 }
-                Permission::Revoked => self.remove_reader(range),
+                Permission::Revoked => self.remove_reader(key),
                 Permission::NoLease => return Poll::Pending,
             }
         }
         Poll::Ready(None)
     }
 
-    /// Like [`Self::poll_record`], for a record that the application acknowledges.
-    pub fn poll_ackable(&mut self, cx: &mut Context<'_>) -> Poll<Option<GroupRecord>> {
-        let next = ready!(self.poll_record(cx, Finish::ByAck));
-        Poll::Ready(next.map(|record| GroupRecord::new(record, &self.shared)))
+    /// Like [`Self::poll_record`], for a record that the application's next call finishes.
+    pub fn poll_implied(&mut self, cx: &mut Context<'_>) -> Poll<Option<ConsumedRecord>> {
+        let next = self.poll_record(cx, Finish::Implied);
+        next.map(|delivery| delivery.map(|it| it.record))
     }
 
     /// Polls for the error that [`Self::poll_record`] announced. Has the end of a gap committed
     /// first, because a program that ends at the error would otherwise meet it at every start.
     pub fn poll_error(&mut self) -> Poll<ConsumeError> {
-        let (error, term) = self.error.as_ref().expect("an error is next");
-        if let Some((range, next)) = gap_in(error) {
+        let (error, gap) = self.error.as_ref().expect("an error is next");
+        if let Some(Gap { key, term, next }) = *gap {
             let mut ownership = self.shared.ownership.lock();
-            let committed = ownership.committed(range);
-            if let Some(position) = ownership.position(range, *term) {
+            let committed = ownership.committed(key);
+            if let Some(position) = ownership.position(key, term) {
                 if position.delivered < next {
                     tracing::warn!(group = %self.shared.group, %error, "the group skips offsets");
                     let is_trim = matches!(error, ConsumeError::Trimmed { .. });
@@ -234,7 +323,7 @@ impl Feed {
                     self.shared.progressed.notify_one();
                 }
                 if committed < position.start {
-                    ownership.awaits_log = true;
+                    ownership.awaits_task = true;
                     return Poll::Pending;
                 }
             }

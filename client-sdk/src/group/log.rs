@@ -1,16 +1,16 @@
-//! Opens and reads a group's log, an internal topic with one range. `log` is that topic's name.
+//! Finds a group's log, an internal topic with one range, and replays it for a rewind.
 
 use crate::consumer::resolve;
 use crate::error::{ConsumeError, Error, GroupAdminError, require};
 use crate::query::{self, FoundTopic};
-use crate::{Client, ConsumedRecord, Consumer, Offsets, Producer, ReadFrom, Record};
-use seamlog_group::entry::{GroupEntry, Subscription};
+use crate::{Client, ConsumedRecord, Consumer, Offsets, ReadFrom};
+use seamlog_group::entry::Subscription;
 use seamlog_group::log::{is_plain_name, recent_start, topic_of};
 use seamlog_group::replay::{LogRecord, Replay};
 use seamlog_group::state::Group;
+use seamlog_wire::admin::TopicInfo;
 use seamlog_wire::{ErrorCode, Offset, WireError};
 use std::ops::Range;
-use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 /// A call that concerns many groups reads this many logs at a time.
@@ -27,7 +27,7 @@ pub fn subscription(topic: &str, FoundTopic { id, ranges, .. }: FoundTopic) -> S
     Subscription { topic, id, ranges }
 }
 
-pub fn record(record: ConsumedRecord) -> LogRecord {
+fn record(record: ConsumedRecord) -> LogRecord {
     LogRecord {
         offset: record.offset,
         timestamp_ms: record.timestamp_ms,
@@ -43,28 +43,23 @@ pub async fn find(client: &Client, topic: &str) -> Result<Option<FoundTopic>, Er
     }
 }
 
-/// Returns a consumer that reads the log from its start and follows it.
-pub async fn reader(client: &Client, log: &str) -> Result<Consumer, Error> {
-    let mut builder = client.consumer(log).range(0);
-    builder.shares_connection = true;
-    builder.build().await
+/// Returns `None` if metad's leader confirms that no topic has this name.
+pub async fn describe(client: &Client, name: &str) -> Result<Option<TopicInfo>, Error> {
+    match client.operator().describe_heads(name).await {
+        Err(error) if error.code() == Some(crate::ErrorCode::UnknownTopic) => Ok(None),
+        found => found.map(Some),
+    }
 }
 
-/// Returns a producer for the log that does not linger and gives each entry `deadline`.
-pub async fn writer(client: &Client, log: &str, deadline: Duration) -> Result<Producer, Error> {
-    let builder = client.producer(log).linger(Duration::ZERO);
-    builder.deadline(deadline).build_internal().await
-}
-
-/// One group's log, for a member that has not joined yet.
+/// One group's log.
 pub struct GroupLog<'c> {
-    pub client: &'c Client,
+    client: &'c Client,
     /// The group's name.
-    pub group: String,
+    group: String,
     /// The group's state after the records that `reader` has yielded.
-    pub replay: Replay,
+    replay: Replay,
     /// Reads the log, and waits for new records.
-    pub reader: Consumer,
+    reader: Consumer,
 }
 
 impl<'c> GroupLog<'c> {
@@ -111,7 +106,7 @@ impl<'c> GroupLog<'c> {
     ) -> Result<(Self, Range<Offset>), GroupAdminError> {
         let log = &topic_of(group);
         let group = group.to_owned();
-        let reader = match reader(client, log).await {
+        let reader = match client.consumer(log).range(0).build().await {
             Err(error) if error.code() == Some(crate::ErrorCode::UnknownTopic) => {
                 return Err(GroupAdminError::Unknown { group });
             }
@@ -181,14 +176,7 @@ impl<'c> GroupLog<'c> {
         }
     }
 
-    pub async fn append(&mut self, entry: &GroupEntry) -> Result<(), GroupAdminError> {
-        let deadline = self.client.request_timeout();
-        let producer = writer(self.client, &topic_of(&self.group), deadline).await?;
-        let written = producer.submit(Record::new(entry.encode())).await;
-        written.map(drop).map_err(|error| self.error(error))
-    }
-
-    pub fn error(&self, detail: impl ToString) -> GroupAdminError {
+    fn error(&self, detail: impl ToString) -> GroupAdminError {
         let group = self.group.clone();
         let detail = detail.to_string();
         GroupAdminError::Log { group, detail }

@@ -1,4 +1,4 @@
-//! The group consumer. Members of a group share a topic's ranges and resume at committed offsets.
+//! The group consumer. Members of a group share their topics' ranges and resume at committed offsets.
 
 mod admin;
 mod builder;
@@ -9,26 +9,29 @@ mod feed;
 mod info;
 mod log;
 mod member_loop;
+mod open;
 mod ownership;
 mod rewind;
 mod thread;
+mod transactional;
 mod upkeep;
 
 pub use admin::{Groups, ResetTo};
 pub use builder::GroupConsumerBuilder;
-pub use control::{Assignment, OtherRange};
-pub use event::{GroupEvent, GroupRecord};
+pub use control::Assignment;
+pub use event::{GroupEvent, GroupRecord, ManualAcks};
 pub use info::{GroupInfo, GroupMember, GroupRange, GroupTopic};
+pub(crate) use transactional::Consumed;
+pub use transactional::{InputBatch, TransactionalConsumer};
 
 use crate::{CommitError, ConsumeError, ConsumedRecord, GroupError};
 use feed::Feed;
-use futures::Stream;
-use member_loop::{CommitReply, MemberRequest};
+use member_loop::Command;
 use ownership::MemberShared;
-use seamlog_sdk_core::group::progress::Finish;
+use seamlog_sdk_core::group::member::Call;
+use seamlog_transport::net::IS_SIMULATED;
 use std::fmt;
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -39,15 +42,14 @@ const DROP_WAIT: Duration = Duration::from_secs(1);
 /// A batch takes no further record once its keys and values have this size.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// A member of a consumer group. It reads its share of a topic's ranges, each in order, from the
+/// A member of a consumer group. It reads its share of its topics' ranges, each in order, from the
 /// group's committed offsets. Some member gets each record at least once. A record is delivered
 /// again only if it was uncommitted when its range moved: because its member died, was silent for
 /// the session timeout, or did not finish the record in time.
 ///
-/// By default the member commits processed records in the background. The records of
-/// [`next`](Self::next) and [`next_batch`](Self::next_batch) count as processed when the
-/// application asks for more. To work on several at once, use the consumer as a [`Stream`], or call
-/// [`next_event`](Self::next_event): both yield a [`GroupRecord`], which waits for its `ack`.
+/// By default the member commits processed records in the background. A record counts as processed
+/// when the application asks for more. So the consumer is no `Stream`, whose adapters ask ahead. To
+/// work on several records at once, take the stream of [`manual_acks`](Self::manual_acks).
 ///
 /// ```
 /// # seamlog::example::run(async |client, topic| {
@@ -55,7 +57,7 @@ const BATCH_BYTES: usize = 4 << 20;
 /// let mut consumer = client.consumer(topic).group(group).build().await?;
 /// assert_eq!(consumer.next().await.unwrap()?.value.unwrap(), "a");
 /// consumer.commit().await?;
-/// assert_eq!(consumer.assignment().ranges.len(), consumer.ranges() as usize);
+/// assert_eq!(consumer.assignment().ranges.len(), consumer.ranges(topic)? as usize);
 /// println!("{:?}", consumer.next_event().await);
 /// for record in consumer.next_batch(100).await.unwrap()? {
 ///     println!("{}/{}: {:?}", record.range, record.offset, record.value);
@@ -66,14 +68,21 @@ const BATCH_BYTES: usize = 4 << 20;
 ///
 /// The member keeps its ranges while nobody polls it. It leaves the group at an error that is not
 /// [passing](ConsumeError::is_passing), and when it is dropped; auto commit then covers the
-/// processed records. Dropping blocks the thread for one append, at most for a second.
+/// processed records. Dropping blocks the thread until it has left, at most for a second.
+///
+/// ```compile_fail,E0599
+/// use futures::TryStreamExt;
+/// async fn forgets_to_commit(mut consumer: seamlog::GroupConsumer) {
+///     while let Ok(Some(_)) = consumer.try_next().await {}
+/// }
+/// ```
 pub struct GroupConsumer {
     feed: Feed,
     /// The state that the background task and this consumer share: ranges, progress, lease.
     shared: Arc<MemberShared>,
     /// The queue to the member's background task. Dropping it makes the member leave. `None` after
     /// a final error.
-    requests: Option<mpsc::Sender<(MemberRequest, CommitReply)>>,
+    requests: Option<mpsc::Sender<Command>>,
     auto_commits: bool,
 }
 
@@ -82,7 +91,7 @@ impl fmt::Debug for GroupConsumer {
         write!(
             f,
             "GroupConsumer({:?}, {:?})",
-            self.feed.reader, self.shared.group
+            self.feed.readers.values(), self.shared.group
         )
     }
 }
@@ -92,9 +101,7 @@ impl GroupConsumer {
     /// ranges. Returns `None` only after an error that is not [passing](ConsumeError::is_passing).
     /// Cancel safe.
     pub async fn next(&mut self) -> Option<Result<ConsumedRecord, ConsumeError>> {
-        let next =
-            poll_fn(|cx| self.poll_with(cx, |feed, cx| feed.poll_record(cx, Finish::Implied)));
-        Some(next.await?.map(|(record, _)| record))
+        poll_fn(|cx| self.poll_with(cx, Feed::poll_implied)).await
     }
 
     /// Like [`Self::next`], but also takes the further records that have arrived, from any range:
@@ -107,8 +114,8 @@ impl GroupConsumer {
             let mut batch = Vec::new();
             let mut bytes = 0;
             while batch.len() < max.max(1) && bytes < BATCH_BYTES {
-                let record = match feed.poll_record(cx, Finish::Implied) {
-                    Poll::Ready(Some((record, _))) => record,
+                let record = match feed.poll_implied(cx) {
+                    Poll::Ready(Some(record)) => record,
                     other if batch.is_empty() => return other.map(|_| None),
                     _ => break,
                 };
@@ -126,25 +133,26 @@ impl GroupConsumer {
     }
 
     /// Like [`Self::next`], but also reports the ranges that come and go, in order with their
-    /// records. The application acknowledges each record itself.
+    /// records.
     pub async fn next_event(&mut self) -> Option<Result<GroupEvent, ConsumeError>> {
-        let take = |feed: &mut Feed, cx: &mut Context<'_>| match feed.next_change() {
-            None => feed
-                .poll_ackable(cx)
-                .map(|record| record.map(GroupEvent::Record)),
-            change => Poll::Ready(change),
-        };
+        let take = |feed: &mut Feed, cx: &mut Context<'_>| feed.poll_event(cx, Feed::poll_implied);
         poll_fn(|cx| self.poll_with(cx, take)).await
     }
 
+    /// Returns a stream of the next records, for work on several at once. Each counts as processed
+    /// only after its [`ack`](GroupRecord::ack).
+    pub fn manual_acks(&mut self) -> ManualAcks<'_> {
+        ManualAcks(self)
+    }
+
     /// Commits all delivered records up to the oldest [`GroupRecord`] of each range that is not
-    /// acknowledged, and waits for up to `commit_timeout` until the group's log confirms it. Writes
+    /// acknowledged, and waits for up to `commit_timeout` until a router confirms it. Writes
     /// nothing if they are already committed. After `Unknown` the next call commits them again;
     /// after `Fenced` it does not. Cancel safe.
     pub async fn commit(&mut self) -> Result<(), CommitError> {
         self.feed.finish_implied();
         let claims = self.shared.ownership.lock().claims();
-        let result = self.request(MemberRequest::Commit(claims.clone())).await;
+        let result = self.request(Some(Call::Commit(claims.clone()))).await;
         if let Ok(()) | Err(CommitError::Fenced { .. }) = result {
             let lost = &mut self.shared.ownership.lock().lost;
             lost.retain(|range, (term, _)| claims.get(range).is_none_or(|(told, _)| told < term));
@@ -162,24 +170,26 @@ impl GroupConsumer {
         let unfinished = positions
             .into_iter()
             .filter(|(_, at)| at.processed() < at.delivered);
-        let oldest = Vec::from_iter(unfinished.map(|(range, at)| (range, at.processed())));
+        let named = unfinished.map(|(key, at)| (self.feed.topic_of(key), key.range, at.processed()));
+        let oldest = Vec::from_iter(named);
         let committed = if self.auto_commits {
             self.commit().await
         } else {
             Ok(())
         };
-        committed.and(self.request(MemberRequest::Close).await)?;
+        committed.and(self.request(None).await)?;
         if oldest.is_empty() {
             return Ok(());
         }
         Err(CommitError::Unfinished { oldest })
     }
 
-    async fn request(&mut self, request: MemberRequest) -> Result<(), CommitError> {
+    /// `None` makes the member leave.
+    async fn request(&mut self, call: Option<Call>) -> Result<(), CommitError> {
         let (reply, result) = oneshot::channel();
         match &self.requests {
             // If the task has ended, this drops `reply`.
-            Some(requests) => drop(requests.send((request, reply)).await),
+            Some(requests) => drop(requests.send((call, reply)).await),
             None => drop(reply),
         }
         result.await.map_err(|_| {
@@ -219,14 +229,6 @@ impl GroupConsumer {
     }
 }
 
-impl Stream for GroupConsumer {
-    type Item = Result<GroupRecord, ConsumeError>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.poll_with(cx, Feed::poll_ackable)
-    }
-}
-
 impl Drop for GroupConsumer {
     /// Waits until the member has left, because the process may end next.
     fn drop(&mut self) {
@@ -235,7 +237,8 @@ impl Drop for GroupConsumer {
         let is_cut_off = ownership
             .lease_until
             .is_some_and(|until| until < self.shared.clock.now());
-        if !is_cut_off {
+        // In a simulation, the member's task needs this thread.
+        if !is_cut_off && !IS_SIMULATED {
             self.shared
                 .stopped
                 .wait_while_for(&mut ownership, |it| !it.has_stopped, DROP_WAIT);

@@ -2,13 +2,15 @@
 //! which ranges to read, and the consumer writes how far it has got. There is no queue of events,
 //! so the application may poll as late as it likes.
 //!
-//! `range` is an index in the consumed topic. `term` identifies one period of owning a range.
+//! `term` identifies one period of owning a range.
 
-use super::{Assignment, OtherRange};
+use super::Assignment;
 use crate::ConsumeError;
 use futures::task::AtomicWaker;
 use parking_lot::{Condvar, Mutex};
-use seamlog_sdk_core::group::member::{Claims, Positions};
+use seamlog_group::admin::LogId;
+use seamlog_group::membership::RangeKey;
+use seamlog_sdk_core::group::member::{Claims, Member, Positions};
 use seamlog_sdk_core::group::progress::{Finish, Position};
 use seamlog_transport::clock::Clock;
 use seamlog_wire::{Offset, Tick, TopicId};
@@ -16,9 +18,10 @@ use std::collections::BTreeMap;
 use tokio::sync::Notify;
 
 pub struct MemberShared {
-    /// The group's name, and the id of its log.
+    /// The group's name and log, and the member's id.
     pub group: String,
-    pub log: TopicId,
+    pub log: LogId,
+    pub id: String,
     /// The clock of the lease: the time in which the member may deliver records, because nobody can
     /// have evicted it yet.
     pub clock: Clock,
@@ -35,13 +38,13 @@ impl MemberShared {
     /// Returns the fencing token for `term`. It includes the log's id, because terms start again in
     /// a re-created group, whose log has a higher id.
     pub fn fencing_token(&self, term: u64) -> u64 {
-        (self.log.0 << 32) + term
+        (self.log.id.0 << 32) + term
     }
 
     /// Changes the position of `range` unless `term` has ended, and wakes the task if it waits.
     pub fn advance<T>(
         &self,
-        range: u32,
+        range: RangeKey,
         term: u64,
         change: impl FnOnce(&mut Position) -> T,
     ) -> Option<T> {
@@ -52,15 +55,23 @@ impl MemberShared {
         }
         Some(result)
     }
+
+    /// Stops `range` unless `term` has ended. Its next term starts at the group's commit.
+    pub fn give_up(&self, range: RangeKey, term: u64) {
+        let mut ownership = self.ownership.lock();
+        if let Some(position) = ownership.position(range, term) {
+            position.give_up();
+            ownership.revoke(range);
+            self.progressed.notify_one();
+        }
+    }
 }
 
 /// A range that the member owns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AssignedRange {
     pub term: u64,
-    /// The offset that was committed when the term began, if any.
-    pub from: Option<Offset>,
-    /// A hand-over is pending, so the consumer must not deliver the range's records.
+    /// The member is about to release the range, so the consumer must not deliver its records.
     pub is_moving: bool,
 }
 
@@ -77,21 +88,26 @@ pub enum Permission {
 /// The member's ranges and the application's progress in them.
 #[derive(Default)]
 pub struct Ownership {
-    /// The owned ranges by index, including moving ones.
-    pub ranges: BTreeMap<u32, AssignedRange>,
+    /// The owned ranges, including moving ones.
+    pub ranges: BTreeMap<RangeKey, AssignedRange>,
     /// The progress in each owned range, from [`Self::set_start`] on.
     pub positions: Positions,
     /// The ranges that ended with uncommitted records, until a commit has reported them.
     pub lost: Claims,
-    /// What the group's log says about every range of the topic, by index.
-    pub all_ranges: Vec<OtherRange>,
+    /// The offsets that the group has committed in the owned ranges.
+    committed: BTreeMap<RangeKey, Offset>,
+    /// With `ReadFrom::Latest`, where a range without a commit starts. The task commits that even
+    /// if the application has not polled yet.
+    pub latest: BTreeMap<RangeKey, Offset>,
+    /// The number of ranges of each topic.
+    pub range_counts: BTreeMap<TopicId, u32>,
     /// The consumer has to compare its readers with `ranges`, and then clears this flag.
     pub ranges_changed: bool,
     /// The task has no timer for a commit, so the next finished record must wake it.
-    pub awaits_progress: bool,
+    awaits_progress: bool,
     /// The consumer waits for a lease or a commit, so the task's next step must wake it.
-    pub awaits_log: bool,
-    /// The member's status. Its maps of ranges stay empty here.
+    pub awaits_task: bool,
+    /// The member's status. Its map of ranges stays empty here.
     pub status: Assignment,
     /// The consumer may deliver records only before this time, and not at all with `None`.
     pub lease_until: Option<Tick>,
@@ -101,62 +117,60 @@ pub struct Ownership {
 }
 
 impl Ownership {
-    pub fn begin(&mut self, range: u32, term: u64, from: Option<Offset>) {
-        let is_moving = false;
-        self.ranges.insert(
-            range,
-            AssignedRange {
-                term,
-                from,
-                is_moving,
-            },
-        );
-        self.ranges_changed = true;
+    /// Copies what the consumer needs to know of `member`.
+    pub fn follow(&mut self, member: &Member) {
+        let committed = |range: &RangeKey| Some((*range, member.committed(*range)?));
+        self.committed = self.ranges.keys().filter_map(committed).collect();
+        let topics = member.settings().topics.iter();
+        self.range_counts.extend(topics.map(|it| (it.id, it.ranges)));
+        self.awaits_progress = member.awaits_progress();
+        self.status.waiting = member.awaited();
+        self.status.joined = member.is_joined();
+        self.status.generation = member.generation();
+        self.lease_until = member.lease_until();
     }
 
-    pub fn end(&mut self, range: u32) {
+    pub fn begin(&mut self, range: RangeKey, term: u64, from: Option<Offset>) {
+        let is_moving = false;
+        self.ranges.insert(range, AssignedRange { term, is_moving });
+        self.ranges_changed = true;
+        if let Some(start) = from.or(self.latest.get(&range).copied()) {
+            self.set_start(range, term, start);
+        }
+    }
+
+    pub fn end(&mut self, range: RangeKey, committed: Option<Offset>) {
         self.ranges.remove(&range);
         self.ranges_changed = true;
         if let Some(at) = self.positions.remove(&range)
-            && at.delivered > at.start.max(self.committed(range))
+            && at.delivered > at.start.max(committed.unwrap_or_default())
         {
             self.lost.insert(range, (at.term, at.delivered));
         }
     }
 
-    pub fn end_all(&mut self) {
-        while let Some((&range, _)) = self.ranges.first_key_value() {
-            self.end(range);
-        }
-    }
-
-    pub fn set_moving(&mut self, range: u32, is_moving: bool) {
-        self.ranges
-            .entry(range)
-            .and_modify(|it| it.is_moving = is_moving);
+    pub fn revoke(&mut self, range: RangeKey) {
+        let owned = self.ranges.entry(range);
+        owned.and_modify(|it| it.is_moving = true);
         self.ranges_changed = true;
     }
 
-    /// Returns the group's committed offset, or 0.
-    pub fn committed(&self, range: u32) -> Offset {
-        self.all_ranges
-            .get(range as usize)
-            .and_then(|it| it.committed)
-            .unwrap_or_default()
+    /// Returns the group's committed offset in an owned range, or 0.
+    pub fn committed(&self, range: RangeKey) -> Offset {
+        self.committed.get(&range).copied().unwrap_or_default()
     }
 
     /// Returns the next offset to deliver, once it is known.
-    pub fn next(&self, range: u32) -> Option<Offset> {
-        let next = self.positions.get(&range).map(Position::next);
-        next.or(self.ranges.get(&range)?.from)
+    pub fn next(&self, range: RangeKey) -> Option<Offset> {
+        self.positions.get(&range).map(Position::next)
     }
 
-    pub fn position(&mut self, range: u32, term: u64) -> Option<&mut Position> {
+    pub fn position(&mut self, range: RangeKey, term: u64) -> Option<&mut Position> {
         self.positions.get_mut(&range).filter(|it| it.term == term)
     }
 
     /// Records the offset at which reading starts, unless `term` has ended or already has a start.
-    pub fn set_start(&mut self, range: u32, term: u64, start: Offset) {
+    pub fn set_start(&mut self, range: RangeKey, term: u64, start: Offset) {
         if self.ranges.get(&range).is_some_and(|it| it.term == term) {
             self.positions
                 .entry(range)
@@ -180,21 +194,16 @@ impl Ownership {
     pub fn try_deliver(
         &mut self,
         now: Tick,
-        (range, term): (u32, u64),
+        (range, term): (RangeKey, u64),
         offset: Offset,
         finish: Finish,
     ) -> Permission {
-        if self
-            .ranges
-            .get(&range)
-            .is_none_or(|it| it.term != term || it.is_moving)
-        {
-            // If the range stays after all, the consumer must add its reader again.
-            self.ranges_changed = true;
+        let owned = self.ranges.get(&range);
+        if owned.is_none_or(|it| it.term != term || it.is_moving) {
             return Permission::Revoked;
         }
         if self.lease_until.is_none_or(|until| now >= until) {
-            self.awaits_log = true;
+            self.awaits_task = true;
             return Permission::NoLease;
         }
         self.position(range, term)
@@ -211,23 +220,22 @@ mod tests {
     #[test]
     fn delivery_needs_the_current_term_and_a_lease() {
         use Permission::*;
+        let (topic, range) = (TopicId(1), 3);
+        let range = RangeKey { topic, range };
         let deliver = |owned: &mut Ownership, now, term, offset| {
-            owned.try_deliver(Tick(now), (3, term), Offset(offset), Finish::Implied)
+            owned.try_deliver(Tick(now), (range, term), Offset(offset), Finish::Implied)
         };
         let owned = &mut Ownership::default();
-        owned.begin(3, 7, Some(Offset(5)));
-        owned.set_start(3, 7, Offset(5));
+        owned.begin(range, 7, Some(Offset(5)));
         owned.lease_until = Some(Tick(100));
         assert_eq!(deliver(owned, 99, 7, 5), Granted);
         assert_eq!(deliver(owned, 100, 7, 6), NoLease);
         assert_eq!(deliver(owned, 99, 6, 6), Revoked);
-        assert_eq!(owned.position(3, 6), None, "an old ack counts for nothing");
-        owned.set_moving(3, true);
+        assert_eq!(owned.position(range, 6), None, "an old ack does not count");
+        owned.revoke(range);
         assert_eq!(deliver(owned, 99, 7, 6), Revoked);
-        owned.set_moving(3, false);
-        assert_eq!(owned.next(3), Some(Offset(6)));
-        assert_eq!(deliver(owned, 99, 7, 6), Granted);
-        owned.end(3);
-        assert_eq!(deliver(owned, 99, 7, 7), Revoked);
+        assert_eq!(owned.next(range), Some(Offset(6)));
+        owned.end(range, None);
+        assert_eq!(deliver(owned, 99, 7, 6), Revoked);
     }
 }

@@ -1,14 +1,16 @@
-//! The thread on which all group members of a process read and write their groups' logs.
+//! The thread on which all group members of a process talk to their routers.
 //!
 //! The application's runtime cannot do that: a handler may block it for longer than the session
 //! timeout, and it ends with `main`, before a dropped member has left.
 
 use crate::{Client, Error};
+use seamlog_transport::net::IS_SIMULATED;
 use std::sync::LazyLock;
 use tokio::runtime::{Builder, Handle};
+use tokio::task::JoinHandle;
 
 /// Starts with the first member, and sleeps while there is none.
-pub static RUNTIME: LazyLock<Handle> = LazyLock::new(|| {
+static RUNTIME: LazyLock<Handle> = LazyLock::new(|| {
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = runtime.expect("a runtime can start");
     let handle = runtime.handle().clone();
@@ -18,7 +20,20 @@ pub static RUNTIME: LazyLock<Handle> = LazyLock::new(|| {
     handle
 });
 
-/// Returns a client with the settings of `client`, whose connections live on [`RUNTIME`].
+/// Runs `task` on the thread. A simulation has only the current one.
+pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    runtime().spawn(seamlog_work::task(task))
+}
+
+fn runtime() -> Handle {
+    if IS_SIMULATED {
+        Handle::current()
+    } else {
+        RUNTIME.clone()
+    }
+}
+
+/// Returns a client with the settings of `client`, whose connections live on the thread.
 pub fn client_for(client: &Client, default_ping_ms: u64) -> Result<Client, Error> {
     let mut config = client.config().clone();
     let ping_ms = *config.router_ping_ms.get_or_insert(default_ping_ms);
@@ -27,7 +42,8 @@ pub fn client_for(client: &Client, default_ping_ms: u64) -> Result<Client, Error
         return Ok(made.clone());
     }
     let cluster = client.inner.cluster.clone();
-    let _entered = RUNTIME.enter();
+    let runtime = runtime();
+    let _entered = runtime.enter();
     Ok(clients
         .entry(ping_ms)
         .or_insert(Client::connect_in(cluster, config)?)

@@ -1,17 +1,14 @@
-//! Creates a group's log, keeps it as well replicated as the topics that the group reads, and
-//! removes deleted topics from the group. Only the creation has to wait for metad.
+//! Creates a group's log, and keeps it as well replicated as the topics that the group reads. Only
+//! the creation has to wait for metad.
 
-use super::log::{self, GroupLog, LOGS_AT_ONCE};
+use super::log::{self, LOGS_AT_ONCE};
 use crate::query::ATTEMPT_TIMEOUT;
-use crate::{Client, Error, GroupAdminError, Groups};
+use crate::{Client, Error, Groups};
 use futures::future::join_all;
-use seamlog_group::entry::{GroupEntry, Subscription};
 use seamlog_group::log::{as_safe_as, group_of, is_hashed, topic_of};
 use seamlog_sdk_core::ErrorCode;
-use seamlog_wire::TopicId;
 use seamlog_wire::admin::request::{EnsureGroup, ListTopics};
 use seamlog_wire::admin::{GroupNeeds, LogModel, TopicInfo};
-use std::collections::BTreeSet;
 use tokio::time::timeout;
 
 /// The settings that a member needs its group's log to have.
@@ -93,35 +90,6 @@ pub fn is_refusal(error: &Error) -> bool {
     error.code() == Some(ErrorCode::NotAuthorized) && !error.is_retryable()
 }
 
-/// Returns `None` if metad's leader confirms that no topic has this name.
-async fn describe(client: &Client, name: &str) -> Result<Option<TopicInfo>, Error> {
-    match client.operator().describe_heads(name).await {
-        Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(None),
-        found => found.map(Some),
-    }
-}
-
-/// Adds to `deleted` those of the `known` topics that metad confirms as gone. Its list is not
-/// enough, because that also lacks the topics that the client may not describe.
-async fn find_deleted(
-    client: &Client,
-    known: Vec<(String, TopicId)>,
-    deleted: &mut Vec<TopicId>,
-) -> Result<(), Error> {
-    let listed = client.operator().list_topics().await?;
-    let live = BTreeSet::from_iter(listed.iter().map(|topic| topic.id));
-    for (name, id) in known {
-        if live.contains(&id.0) {
-            continue;
-        }
-        match describe(client, &name).await {
-            Err(error) if is_refusal(&error) => {}
-            found => deleted.extend(found?.is_none_or(|it| it.id != id.0).then_some(id)),
-        }
-    }
-    Ok(())
-}
-
 impl Groups {
     /// Makes the logs of the groups that read `topic` as safe as that topic. A group without
     /// a running member cannot do that itself. The client reaches only the groups that it may read.
@@ -170,40 +138,5 @@ impl Groups {
         let patch = as_safe_as(&topic.config, &log.config);
         admin.alter_one_topic(what, &log.name, patch).await?;
         Ok(())
-    }
-}
-
-impl GroupLog<'_> {
-    /// Adds the ranges that `topic` has gained since the group learned of it.
-    pub async fn add_ranges(&mut self, topic: &Subscription) -> Result<(), GroupAdminError> {
-        let growth = self.state().growth(topic);
-        match growth {
-            Ok(Some(entry)) => self.append(&entry).await,
-            Ok(None) => Ok(()),
-            Err(what) => Err(self.error(format!("it has too many {what}; use another group"))),
-        }
-    }
-
-    /// Removes the deleted topics from the group. If metad does not answer, the next new topic
-    /// brings another attempt.
-    pub async fn forget_deleted(&mut self) -> Result<(), GroupAdminError> {
-        let known = Vec::from_iter(
-            self.state()
-                .topics()
-                .iter()
-                .map(|(name, it)| (name.clone(), it.id)),
-        );
-        if known.is_empty() {
-            return Ok(());
-        }
-        let mut topics = Vec::new();
-        let search = find_deleted(self.client, known, &mut topics);
-        if !matches!(timeout(ATTEMPT_TIMEOUT, search).await, Ok(Ok(()))) {
-            tracing::info!(group = %self.group, "metad does not answer; deleted topics may stay");
-        }
-        if topics.is_empty() {
-            return Ok(());
-        }
-        self.append(&GroupEntry::Forget { topics }).await
     }
 }

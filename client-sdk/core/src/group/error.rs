@@ -5,8 +5,8 @@
 use seamlog_wire::Offset;
 use thiserror::Error;
 
-/// Why a group member has stopped or, with `NoCopy`, has to wait. A member survives evictions and
-/// broken connections.
+/// Why a group member has stopped or, with `NoCopy` and `OldMembers`, has to wait. A member survives
+/// evictions and broken connections.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum GroupError {
@@ -16,13 +16,13 @@ pub enum GroupError {
         /// The name of the group.
         group: String,
     },
-    /// Joining would exceed a limit of the group.
+    /// A join or a commit would exceed a limit of the group.
     #[error("group {group:?} has reached its limit of {what}; use a second group")]
     Full {
         /// The name of the group.
         group: String,
         /// The limit, such as "members".
-        what: &'static str,
+        what: String,
     },
     /// A newer member has joined with the same instance name.
     #[error("group {group:?}: a newer member is {instance:?}; give each process its own name")]
@@ -32,18 +32,19 @@ pub enum GroupError {
         /// The instance name that both members have.
         instance: String,
     },
-    /// Kafka clients are members of the group. The two kinds of members do not mix.
+    /// Kafka clients with the classic protocol are members of the group, and mix with no others.
     #[error("group {group:?} has Kafka clients as members; stop them first, or use another group")]
     KafkaMembers {
         /// The name of the group.
         group: String,
     },
-    /// An open transaction has pending offsets for the group. A member that joined now could start
-    /// below them.
+    /// Members of release 0.3.0 or earlier are in the group. The member reports this once, and
+    /// takes the group over with its offsets when the last of them has left.
     #[error(
-        "group {group:?} has offsets in an open transaction; see `seam txn list`, and try again"
+        "group {group:?} has members of release 0.3.0 or earlier; this member starts when they \
+         have all stopped"
     )]
-    OpenTransaction {
+    OldMembers {
         /// The name of the group.
         group: String,
     },
@@ -55,7 +56,7 @@ pub enum GroupError {
         /// The cause, for people to read.
         detail: String,
     },
-    /// The member cannot read the group's log.
+    /// A router has refused the member for another reason.
     #[error("group {group:?}: {detail}")]
     Log {
         /// The name of the group.
@@ -72,10 +73,10 @@ pub enum CommitError {
     /// The member has lost some ranges. The offsets of its other ranges are committed.
     #[error("ranges {ranges:?} have moved to other members, who get the uncommitted records")]
     Fenced {
-        /// The indices of those ranges.
-        ranges: Vec<u32>,
+        /// The topic and the index of each such range.
+        ranges: Vec<(String, u32)>,
     },
-    /// The member did not read the commit back from the group's log in time. Commit again.
+    /// No router has confirmed the commit in time. Commit again.
     #[error("the commit was not confirmed within {waited_ms} ms and may still apply; commit again")]
     Unknown {
         /// How long the member has waited, in milliseconds.
@@ -83,10 +84,10 @@ pub enum CommitError {
     },
     /// The member left with unacknowledged records. The next owner reads from the first of them at
     /// the latest.
-    #[error("records were not acknowledged and will come again, from (range, offset) {oldest:?}")]
+    #[error("unacknowledged records will come again, from (topic, range, offset) {oldest:?}")]
     Unfinished {
-        /// The index of each such range, with its first such offset.
-        oldest: Vec<(u32, Offset)>,
+        /// The topic and the index of each such range, with its first such offset.
+        oldest: Vec<(String, u32, Offset)>,
     },
     /// The member has stopped for good.
     #[error(transparent)]

@@ -30,6 +30,7 @@ pub struct Position {
     unacked: BTreeSet<Offset>,
     /// The oldest record that the application dropped without an acknowledgement.
     abandoned: Option<Offset>,
+    is_given_up: bool,
 }
 
 impl Position {
@@ -56,6 +57,25 @@ impl Position {
     pub fn processed(&self) -> Offset {
         let oldest = [self.implied, self.unacked.first().copied(), self.abandoned];
         oldest.into_iter().flatten().fold(self.next(), Offset::min)
+    }
+
+    /// Returns the offset that the member commits by itself, with or without auto commit.
+    pub fn to_commit(&self, auto_commits: bool) -> Offset {
+        if auto_commits {
+            self.processed()
+        } else {
+            self.start
+        }
+    }
+
+    /// Makes the member release the range and acquire it again, so that it restarts at the group's
+    /// commit. The caller must deliver no more records in this term.
+    pub fn give_up(&mut self) {
+        self.is_given_up = true;
+    }
+
+    pub fn is_given_up(&self) -> bool {
+        self.is_given_up
     }
 
     /// Counts `offset` as delivered. Panics unless it is above all earlier ones.

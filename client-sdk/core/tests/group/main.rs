@@ -1,7 +1,9 @@
-//! Consumer groups: simulated members on an in-memory log.
+//! Consumer groups: simulated members, real coordinators, and a log in memory.
 
 #![allow(clippy::unwrap_used)]
 
 mod process;
 mod random;
+mod router;
+mod stories;
 mod world;

@@ -1,65 +1,68 @@
-//! Members join, crash, pause and leave at random, over one log. At every step only a range's owner
-//! delivers its records, no committed record is delivered again, and no undelivered one is
-//! committed.
+//! Members join, crash, pause and leave at random. The network delays, reorders and loses their
+//! requests and answers, and routers restart. At every step only a range's owner delivers its
+//! records, no committed record is delivered again, and no undelivered one is committed.
 
-use crate::process::{Process, RANGES, Sent};
+use crate::process::{Process, RANGES, ROUTERS, Stream, key, topic};
 use crate::random::Random;
+use crate::router::Router;
 use proptest::prelude::*;
-use seamlog_group::entry::GroupEntry;
-use seamlog_group::replay::LogRecord;
+use seamlog_group::admin::GroupAnswer;
+use seamlog_group::member::{MemberAnswer, MemberRequest};
+use seamlog_group::membership::RangeKey;
 use seamlog_group::state::Group;
 use seamlog_sdk_core::group::member::Input;
 use seamlog_wire::mix::SplitMix64;
-use seamlog_wire::{Machine, Offset, Tick};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use seamlog_wire::{ErrorCode, Machine, Offset, Tick, WireError};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of records in each range.
 const END: u64 = 60;
 const STEPS: u64 = 6_000;
 const MAX_PROCESSES: usize = 5;
 
-struct World {
-    random: Random,
-    now: Tick,
-    /// The encoded entries of the group's log, by offset. Trimming removes none of them.
-    log: Vec<LogRecord>,
-    /// The log start, where new members begin to read.
-    log_start: u64,
-    /// The group's state after all entries of `log`. The members may lag behind it.
-    truth: Group,
+pub struct World {
+    pub random: Random,
+    pub now: Tick,
+    pub truth: Group,
+    pub routers: Vec<Router<Stream>>,
+    /// The index of a router that takes no requests and has no timer.
+    pub stuck: Option<usize>,
     /// The processes that have neither crashed nor left, including frozen ones.
-    processes: Vec<Process>,
-    /// For each crashed process, the entries that it had in flight. They may still reach the log.
-    orphans: Vec<VecDeque<Sent>>,
+    pub processes: Vec<Process>,
+    /// The requests on their way, each with the index of its router.
+    requests: Vec<(usize, Stream, MemberRequest)>,
+    /// The answers on their way. `None` is a broken stream.
+    answers: Vec<(Stream, Option<MemberAnswer>)>,
+    /// Requests that the network holds back for long.
+    stragglers: Vec<(usize, Stream, MemberRequest)>,
     /// The number of processes started so far.
-    sessions: u64,
-    /// The offsets that were delivered at least once, by range index.
-    delivered: BTreeMap<u32, BTreeSet<u64>>,
-    /// The first offset that was never delivered, by range index.
-    prefix: BTreeMap<u32, u64>,
+    started: u64,
+    /// The offsets that were delivered at least once.
+    pub delivered: BTreeMap<RangeKey, BTreeSet<u64>>,
     /// Counts the deliveries of records that had been delivered before.
     repeats: u64,
     /// Counts the evictions of processes that have ended.
     evictions: u64,
     /// Counts the ranges that commits reported as fenced.
     fenced: u64,
-    /// Whether steps inject faults, trim the log, and make members join and leave.
+    /// Whether steps inject faults, and make members join and leave.
     faults: bool,
 }
 
 impl World {
-    fn new(seed: u64) -> World {
+    pub fn new(seed: u64) -> World {
         World {
             random: Random(SplitMix64(seed)),
             now: Tick(1_000_000),
-            log: Vec::new(),
-            log_start: 0,
             truth: Group::default(),
+            routers: (0..ROUTERS).map(|_| Router::new(topic())).collect(),
+            stuck: None,
             processes: Vec::new(),
-            orphans: Vec::new(),
-            sessions: 0,
+            requests: Vec::new(),
+            answers: Vec::new(),
+            stragglers: Vec::new(),
+            started: 0,
             delivered: BTreeMap::new(),
-            prefix: BTreeMap::new(),
             repeats: 0,
             evictions: 0,
             fenced: 0,
@@ -67,189 +70,168 @@ impl World {
         }
     }
 
-    fn committed(&self, range: u32) -> Option<Offset> {
-        self.truth.ownerships("t").get(range as usize)?.committed
+    pub fn committed(&self, key: RangeKey) -> Option<Offset> {
+        Some(self.truth.commit_of("t", key.topic, key.range)?.0)
     }
 
-    fn append(&mut self, (timestamp_ms, value): Sent) {
-        let offset = Offset(self.log.len() as u64);
-        self.truth.apply(
-            offset,
-            value.len(),
-            GroupEntry::decode(&value).ok().as_ref(),
-        );
-        self.truth.assert_invariants();
-        self.log.push(LogRecord {
-            offset,
-            timestamp_ms,
-            value: value.into(),
-        });
-        for range in 0..RANGES {
-            let delivered = self.prefix.get(&range).copied().unwrap_or_default();
-            let committed = self.committed(range).unwrap_or_default();
-            assert!(committed.0 <= delivered, "range {range} skipped records");
-        }
+    pub fn spawn(&mut self, auto_commit: bool) {
+        self.started += 1;
+        let process = Process::start(self.started, auto_commit, self.now);
+        self.processes.push(process);
     }
 
-    fn spawn(&mut self) {
-        self.sessions += 1;
-        let auto_commit = self.random.one_in(2);
-        // Real sessions are random, so their order differs from the order of arrival.
-        let session = self.random.0.next_u64() << 16 | self.sessions;
-        self.processes.push(Process::start(
-            session,
-            auto_commit,
-            self.log_start,
-            self.now,
-        ));
-    }
-
-    fn take(&mut self, at: usize) {
+    pub fn take(&mut self, at: usize) {
         let Some((range, offset)) = self.processes[at].take(self.now, END, &mut self.random) else {
             return;
         };
-        let ownership = self.truth.ownerships("t")[range as usize];
-        assert_eq!(ownership.owner, Some(self.processes[at].member.id()));
-        assert!(
-            Some(offset) >= ownership.committed,
-            "{offset}, {ownership:?}"
-        );
-        if !self.delivered.entry(range).or_default().insert(offset.0) {
-            self.repeats += 1;
+        let membership = self.truth.membership();
+        let owner = membership.range(range).unwrap().owner.unwrap();
+        let id = &self.processes[at].member.settings().id;
+        assert_eq!(&membership.members()[&owner].spec.id, id);
+        assert!(Some(offset) >= self.committed(range), "{offset} repeats");
+        let delivered = self.delivered.entry(range).or_default();
+        assert!(offset.0 <= delivered.len() as u64, "{offset} comes early");
+        self.repeats += u64::from(!delivered.insert(offset.0));
+    }
+
+    fn run_routers(&mut self) {
+        for index in (0..ROUTERS).filter(|it| Some(*it) != self.stuck) {
+            let answers = self.routers[index].run(self.now, &mut self.truth);
+            let answers = answers.into_iter().map(|(to, answer)| (to, Some(answer)));
+            self.answers.extend(answers);
         }
-        let prefix = self.prefix.entry(range).or_default();
-        while self.delivered[&range].contains(prefix) {
-            *prefix += 1;
+        for range in (0..RANGES).map(key) {
+            let delivered = self.delivered.get(&range).map_or(0, BTreeSet::len);
+            let committed = self.committed(range).unwrap_or_default();
+            assert!(committed.0 <= delivered as u64, "{range:?} skipped records");
         }
     }
 
-    /// Appends the process's oldest entry in flight to the log, or rarely loses it.
-    fn land(&mut self, at: usize) {
-        if let Some(value) = self.processes[at].appends.pop_front()
-            && !(self.faults && self.random.one_in(100))
-        {
-            self.append(value);
+    fn land(&mut self, (router, stream, request): (usize, Stream, MemberRequest)) {
+        if self.stuck != Some(router) {
+            let ended = self.routers[router].take(&self.truth, request, stream);
+            let done = ended.map(|it| (it, Some(MemberAnswer::Done)));
+            self.answers.extend(done);
+            self.run_routers();
         }
     }
 
-    fn read(&mut self, at: usize) {
+    /// Gives the process the answers that have come for it.
+    fn hear(&mut self, at: usize) {
         let process = &mut self.processes[at];
-        if let Some(record) = self.log.get(process.cursor as usize) {
-            process.cursor += 1;
-            process.input(self.now, Input::Records(vec![record.clone()]));
-        }
-        self.check_answers(at);
-    }
-
-    fn check_answers(&mut self, at: usize) {
-        for (claims, fenced) in std::mem::take(&mut self.processes[at].answers) {
-            self.fenced += fenced.len() as u64;
-            for (range, (_, offset)) in claims {
-                assert!(fenced.contains(&range) || self.committed(range) >= Some(offset));
+        let number = process.number;
+        for ((_, stream), answer) in self.answers.extract_if(.., |it| it.0.0 == number) {
+            if stream == process.request {
+                let broken = || WireError::retry(ErrorCode::Unavailable, "on purpose");
+                let answer = answer.map(GroupAnswer::Member).ok_or_else(broken);
+                process.input(self.now, Input::Answer(answer));
+            } else if stream == process.watch {
+                let has_failed = answer.is_none();
+                process.input(self.now, Input::WatchEnded { has_failed });
             }
         }
     }
 
+    /// Also checks the process's commits, and takes its requests.
     fn tick(&mut self, at: usize) {
         let process = &mut self.processes[at];
         let deadline = process.member.next_deadline();
         if deadline.is_some_and(|due| due <= self.now) {
             process.input(self.now, Input::Tick);
         }
-        self.check_answers(at);
+        self.requests.append(&mut process.outbox);
+        for (claims, fenced) in std::mem::take(&mut process.answers) {
+            self.fenced += fenced.len() as u64;
+            for (key, (_, offset)) in claims {
+                assert!(fenced.contains(&key.range) || self.committed(key) >= Some(offset));
+            }
+        }
     }
 
-    /// Moves the log start up to the last snapshot, but not past any reader.
-    fn trim(&mut self) {
-        let base = |record: &LogRecord| match GroupEntry::decode(&record.value) {
-            Ok(GroupEntry::Snapshot { at, .. }) => Some(at.0),
-            _ => None,
-        };
-        let snapshot = self.log.iter().rev().find_map(base).unwrap_or_default();
-        let cursors = self.processes.iter().map(|process| process.cursor);
-        self.log_start = self.log_start.max(cursors.fold(snapshot, u64::min));
+    fn inject_fault(&mut self, at: usize) {
+        match self.random.below(400) {
+            0 if self.processes.len() < MAX_PROCESSES => {
+                let auto_commit = self.random.one_in(2);
+                self.spawn(auto_commit);
+            }
+            1 => self.processes[at].paused = true,
+            2 | 3 => self.processes.iter_mut().for_each(|it| it.paused = false),
+            4 if self.random.one_in(2) => self.processes[at].has_stopped = true,
+            5 if self.random.one_in(2) => {
+                self.processes[at].finish_records(self.now);
+                self.processes[at].input(self.now, Input::Close);
+            }
+            6 => self.now = self.now.after_us(self.random.below(5_000_000)),
+            7 => {
+                let router = &mut self.routers[at % ROUTERS];
+                let open = std::mem::take(&mut router.coordinator).into_handles();
+                self.answers.extend(open.map(|it| (it, None)));
+            }
+            8..12 if !self.stragglers.is_empty() => {
+                let late = self.stragglers.remove(0);
+                self.land(late);
+            }
+            12..40 => self.stragglers.extend(self.requests.pop()),
+            40..60 => drop(self.answers.pop()),
+            60..80 => self.answers.iter_mut().for_each(|it| it.1 = None),
+            80..84 => self.processes[at].give_up(self.now, &mut self.random),
+            _ => {}
+        }
     }
 
     fn step(&mut self) {
         self.now = self.now.after_us(self.random.below(20_000));
+        for gone in self.processes.extract_if(.., |it| it.has_stopped) {
+            self.evictions += gone.evictions;
+            self.answers.retain(|it| it.0.0 != gone.number);
+        }
         if self.processes.is_empty() {
-            return self.spawn();
+            return self.spawn(true);
         }
         let at = self.random.below(self.processes.len() as u64) as usize;
         if self.faults {
-            match self.random.below(400) {
-                0 if self.processes.len() < MAX_PROCESSES => self.spawn(),
-                1 => self.processes[at].paused = true,
-                2 | 3 => self
-                    .processes
-                    .iter_mut()
-                    .for_each(|process| process.paused = false),
-                4 if self.random.one_in(2) => {
-                    let dead = self.processes.swap_remove(at);
-                    self.evictions += dead.evictions;
-                    self.orphans.push(dead.appends);
-                    return;
-                }
-                5 if self.random.one_in(2) => {
-                    self.processes[at].finish_records();
-                    self.processes[at].input(self.now, Input::Close);
-                }
-                6 => self.now = self.now.after_us(self.random.below(5_000_000)),
-                7 => self.trim(),
-                8 | 9 => {
-                    if let Some(value) = self.orphans.iter_mut().find_map(VecDeque::pop_front) {
-                        self.append(value);
-                    }
-                }
-                _ => {}
-            }
+            self.inject_fault(at);
         }
-        if self.processes[at].paused {
-            // Entries that a frozen process had already sent still arrive.
-            return self.land(at);
-        }
+        let commits_itself = self.processes[at].member.settings().auto_commit_us.is_none();
         match self.random.below(20) {
-            0..5 => self.land(at),
-            5..12 => self.read(at),
-            12..15 => self.tick(at),
-            15..19 => self.take(at),
-            _ if !self.processes[at].auto_commit => {
-                self.processes[at].commit(self.now);
-                self.check_answers(at);
+            0..8 if !self.requests.is_empty() => {
+                let any = self.random.below(self.requests.len() as u64) as usize;
+                let request = self.requests.swap_remove(any);
+                self.land(request);
             }
+            0..8 => self.run_routers(),
+            _ if self.processes[at].paused => {}
+            8..15 => self.hear(at),
+            15..19 => self.take(at),
+            _ if commits_itself => self.processes[at].commit(self.now),
             _ => {}
         }
-        if self.processes[at].left {
-            let gone = self.processes.swap_remove(at);
-            self.evictions += gone.evictions;
+        if !self.processes[at].paused {
+            self.tick(at);
         }
     }
 
-    /// Runs all processes for `ms` over a log without faults and delays.
-    fn idle(&mut self, ms: u64) {
-        self.faults = false;
+    /// Runs all processes for `ms` over a network without faults. Each hop takes a millisecond.
+    pub fn idle(&mut self, ms: u64) {
         for _ in 0..ms {
             self.now = self.now.after_ms(1);
             for at in 0..self.processes.len() {
+                self.hear(at);
                 self.tick(at);
-                self.land(at);
-                while self.processes[at].cursor < self.log.len() as u64 {
-                    self.read(at);
-                }
             }
+            for request in std::mem::take(&mut self.requests) {
+                self.land(request);
+            }
+            self.run_routers();
         }
     }
 
     /// Runs without faults until every record is delivered and committed.
     fn heal(&mut self) {
         self.faults = false;
-        self.processes
-            .iter_mut()
-            .for_each(|process| process.paused = false);
-        let done =
-            |world: &World| (0..RANGES).all(|range| world.committed(range) == Some(Offset(END)));
+        self.processes.iter_mut().for_each(|it| it.paused = false);
         for _ in 0..200_000 {
-            if done(self) {
+            if (0..RANGES).all(|range| self.committed(key(range)) == Some(Offset(END))) {
                 return;
             }
             self.step();
@@ -266,7 +248,7 @@ fn run(seed: u64) -> World {
     world.heal();
     let everything: BTreeSet<u64> = (0..END).collect();
     for range in 0..RANGES {
-        assert_eq!(world.delivered[&range], everything, "range {range}");
+        assert_eq!(world.delivered[&key(range)], everything, "range {range}");
     }
     world
 }
@@ -280,71 +262,11 @@ proptest! {
     }
 }
 
-/// Regression: the simulated application repeated the older of two commits that had timed out.
 #[test]
-fn two_commits_that_time_out_leave_the_newer_offset() {
-    run(681_534_783_957_645_516);
-}
-
-#[test]
-fn the_simulation_reaches_repeats_evictions_fences_and_trims() {
+fn the_simulation_reaches_repeats_evictions_and_fences() {
     let worlds: Vec<World> = (0..20).map(run).collect();
     let sum = |of: fn(&World) -> u64| worlds.iter().map(of).sum::<u64>();
     assert!(sum(|world| world.repeats) > 0);
-    assert!(
-        sum(|world| world.evictions
-            + world
-                .processes
-                .iter()
-                .map(|process| process.evictions)
-                .sum::<u64>())
-            > 0
-    );
+    assert!(sum(|world| world.evictions) > 0);
     assert!(sum(|world| world.fenced) > 0);
-    assert!(sum(|world| world.log_start) > 0);
-}
-
-#[test]
-fn a_dead_member_holds_its_ranges_for_one_session_timeout_whenever_the_next_one_comes() {
-    for (absent_ms, wait_ms) in [(0, 3_000), (2_000, 1_000), (20_000, 190)] {
-        let mut world = World::new(1);
-        world.spawn();
-        world.idle(10);
-        world.processes.clear();
-        world.idle(absent_ms);
-        world.spawn();
-        world.idle(wait_ms - 50);
-        assert_eq!(world.truth.members().len(), 2);
-        world.idle(100);
-        assert_eq!(world.truth.members().len(), 1);
-    }
-}
-
-#[test]
-fn a_newcomer_with_a_fast_clock_evicts_no_live_member() {
-    let mut world = World::new(1);
-    // The last member owns no range, so it has nothing to hand over either.
-    for _ in 0..=RANGES {
-        world.spawn();
-        world.idle(20);
-    }
-    world.spawn();
-    world.processes.last_mut().unwrap().appends[0].0 += 3_600_000;
-    world.idle(5_000);
-    assert!(world.processes.iter().all(|it| it.evictions == 0));
-}
-
-#[test]
-fn idle_members_send_their_heartbeats_together_and_sleep_in_between() {
-    let mut world = World::new(1);
-    for _ in 0..10 {
-        world.spawn();
-        world.idle(97);
-    }
-    world.idle(5_000);
-    let due = world
-        .processes
-        .iter()
-        .map(|it| it.member.next_deadline().unwrap());
-    assert!(due.clone().max().unwrap().since(due.min().unwrap()) <= 5_000);
 }
