@@ -13,7 +13,7 @@ PUBLIC_CRATES = {"core", "alloc", "std", "bytes", "futures_core", "serde_core", 
 # The SDK may export these types of its internal crates, and they obey the same rules.
 BORROWED = {
     "seamlog_sdk_core": {"CommitError", "ErrorCode", "GroupError", "Record", "SendError"},
-    "seamlog_transport": {"TlsPaths"},
+    "seamlog_transport": {"TlsPaths", "TlsPem"},
     "seamlog_wire": {"Certainty", "Offset"},
 }
 # These types can never get a field or a variant.
