@@ -91,14 +91,14 @@ offer! {
         Structs(&[Since(10, &UUID), Text]),
         Since(4, &I8), Since(8, &Until(10, &I8)), Since(8, &I8),
     ];
-    OffsetCommit(OffsetCommitRequest), 2..=8, &[
+    OffsetCommit(OffsetCommitRequest), 2..=9, &[
         Text, I32, Text, Since(7, &Text), Until(4, &I64),
         Structs(&[Text, Structs(&[I32, I64, Since(6, &I32), Text])]),
     ];
-    OffsetFetch(OffsetFetchRequest), 1..=8, &[
+    OffsetFetch(OffsetFetchRequest), 1..=9, &[
         Until(7, &Text),
         Until(7, &Structs(&[Text, Array(&I32)])),
-        Since(8, &Structs(&[Text, Structs(&[Text, Array(&I32)])])),
+        Since(8, &Structs(&[Text, Since(9, &Text), Since(9, &I32), Structs(&[Text, Array(&I32)])])),
         Since(7, &I8),
     ];
     FindCoordinator(FindCoordinatorRequest), 0..=4, &[
@@ -181,6 +181,10 @@ offer! {
     DescribeProducers(DescribeProducersRequest), 0..=0, &[Structs(&[Text, Array(&I32)])];
     DescribeTransactions(DescribeTransactionsRequest), 0..=0, &[Array(&Text)];
     ListTransactions(ListTransactionsRequest), 0..=1, &[Array(&Text), Array(&I64), Since(1, &I64)];
+    ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest), 0..=1, &[
+        Text, Text, I32, Text, Text, I32, Array(&Text), Since(1, &Text), Text,
+        Structs(&[UUID, Array(&I32)]),
+    ];
 }
 
 pub(crate) fn decode<M: Decodable>(bytes: &mut Bytes, version: i16) -> Result<M, BadRequest> {

@@ -11,7 +11,8 @@
 //! | `produce` | which error a failed batch gets |
 //! | `resume` | where a forgotten producer may go on |
 //! | `fetch` | what a fetch reads, and how long it waits |
-//! | `group` | how a group rebalances |
+//! | `group` | how a classic group rebalances |
+//! | `consumer` | what the messages of KIP-848 ask for and answer |
 //! | `txn` | which error a request about a transaction gets |
 //! | `configs` | which settings a client sees, and what its edits ask for |
 //! | `reassign` | how many replicas a reassignment asks for |
@@ -22,6 +23,7 @@
 pub mod acls;
 pub mod apis;
 pub mod configs;
+pub mod consumer;
 pub mod fetch;
 pub mod group;
 pub mod guard;

@@ -1,8 +1,10 @@
 //! The section `[kafka]` of `router.toml`.
 
+use seamlog_group::member::MIN_SESSION_MS;
 use seamlog_service::settings::Mistakes;
 use seamlog_transport::config::advertised;
 use seamlog_transport::{TlsMaterial, TlsPaths};
+use seamlog_wire::admin::MAX_SESSION_MS;
 use seamlog_wire::topic::TopicConfig;
 use serde::Deserialize;
 use std::net::SocketAddr;
@@ -31,6 +33,10 @@ pub struct KafkaConfig {
     /// The number of replicas of a new topic if its client names none, and of a new group's log.
     #[serde(default = "default_replicas")]
     pub replicas: u8,
+    /// A consumer with `group.protocol=consumer` loses its partitions after this long without a
+    /// heartbeat. It sends nine in that time. A classic consumer chooses its own timeout.
+    #[serde(default = "default_session_timeout_ms")]
+    pub session_timeout_ms: u64,
     /// The listener's own certificate files. Without them, `"none"` does not encrypt, and the
     /// others use those of `[tls]`.
     pub tls: Option<KafkaTls>,
@@ -76,6 +82,10 @@ fn default_replicas() -> u8 {
     TopicConfig::default().replicas
 }
 
+fn default_session_timeout_ms() -> u64 {
+    45_000
+}
+
 impl KafkaConfig {
     /// Returns the `host:port` that clients dial.
     pub fn advertised(&self) -> String {
@@ -115,6 +125,10 @@ impl KafkaConfig {
         );
         if let Err(why) = default_topic(self).validate() {
             mistakes.add("kafka.replicas", why);
+        }
+        if !(MIN_SESSION_MS..=MAX_SESSION_MS).contains(&self.session_timeout_ms) {
+            let why = format!("must be from {MIN_SESSION_MS} to {MAX_SESSION_MS}");
+            mistakes.add("kafka.session_timeout_ms", why);
         }
         // The check of `[tls]` reports it if the cluster's CA is missing.
         if let Some(files) = self.own_files(router)

@@ -67,6 +67,7 @@ impl World {
             limits: Default::default(),
             access: Default::default(),
             kafka: Some(KafkaConfig {
+                session_timeout_ms: 45_000,
                 listen: "127.0.0.1:0".parse().unwrap(),
                 advertise: None,
                 auth: None,

@@ -112,6 +112,7 @@ impl Handlers {
             Request::SyncGroup(it) => reply(groups::sync_group(cx, it)),
             Request::Heartbeat(it) => reply(groups::heartbeat(cx, it)),
             Request::LeaveGroup(it) => reply(groups::leave_group(cx, it)),
+            Request::ConsumerGroupHeartbeat(it) => reply(groups::consumer_heartbeat(cx, it)),
             Request::OffsetCommit(it) => reply(groups::offset_commit(cx, it)),
             Request::OffsetFetch(it) => reply(groups::offset_fetch(cx, it)),
             Request::OffsetDelete(it) => reply(groups::offset_delete(cx, it)),

@@ -4,10 +4,12 @@
 mod admin;
 mod commit;
 mod committed;
+mod consumer;
 mod convert;
 mod members;
 
 pub use admin::{delete_groups, describe_groups, list_groups};
 pub use commit::{offset_commit, offset_delete, txn_offset_commit};
 pub use committed::offset_fetch;
+pub use consumer::consumer_heartbeat;
 pub use members::{heartbeat, join_group, leave_group, sync_group};

@@ -2,13 +2,14 @@
 //! group's task, and runs on each router that serves such a member.
 
 use super::commits::member_commit_outcome;
-use super::request::{Heartbeat, MemberCall, MemberReply, Reply, answer};
+use super::request::{MemberCall, MemberReply, Reply, answer};
 use super::subscription::{Patterns, subscription};
 use crate::groups::failure::GroupLogError;
 use crate::groups::log::GroupLog;
 use crate::process::error::unavailable;
 use crate::session::handle::Session;
 use router_core::group::{Action, Call, Coordinator, Released, barrier};
+use router_kafka_core::consumer::Heartbeat;
 use seamlog_group::kafka::{RangeCommit, TopicCommits};
 use seamlog_group::member::{Caller, MemberAction, MemberAnswer, MemberRequest, Refusal};
 use seamlog_group::membership::{MemberKind, MemberSpec, RangeKey};

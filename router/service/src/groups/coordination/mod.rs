@@ -8,11 +8,12 @@ mod shared;
 mod subscription;
 mod task;
 
-pub use request::{Commits, Copied, Heartbeat, Reply, Request};
+pub use request::{Commits, Copied, Reply, Request};
 
 use crate::session::handle::Session;
 use parking_lot::Mutex;
 use request::MemberCall;
+use router_kafka_core::consumer::Heartbeat;
 use router_kafka_core::group::{Outcome, ResponseError};
 use seamlog_group::kafka::MAX_NAME_BYTES;
 use seamlog_group::member::MemberAnswer;

@@ -1,13 +1,13 @@
 //! What the handlers of clients' requests ask of a group's task.
 
 use router_core::group::Action;
+use router_kafka_core::consumer::Heartbeat;
 use router_kafka_core::group::{
     Description, GroupState, Identity, Join, JoinAnswer, Outcome, ResponseError, SyncRequest,
     Synced,
 };
 use seamlog_group::kafka::{PendingCommits, TopicCommits};
 use seamlog_group::member::{Caller, MemberAction, MemberAnswer, MemberRequest};
-use seamlog_group::membership::{Assignor, MemberKind, MemberSpec};
 use seamlog_group::state::ApplyOutcome;
 use seamlog_transport::pool::Held;
 use seamlog_wire::policy::Operation;
@@ -41,52 +41,6 @@ pub struct Commits {
 /// Like [`Reply`], for a member whose ranges routers assign. The error is `TopicDeleted` if the
 /// group is gone, and `Fenced` below format level 5.
 pub type MemberReply = oneshot::Sender<Result<MemberAnswer, WireError>>;
-
-/// A ConsumerGroupHeartbeat. A setting that is `None` stays as it is.
-pub struct Heartbeat {
-    pub from: Caller,
-    /// `Join`, `Heartbeat` or `Leave`.
-    pub action: Action,
-    pub client_id: String,
-    pub client_host: String,
-    pub session_timeout_ms: u64,
-    pub rebalance_timeout_ms: Option<u64>,
-    pub assignor: Option<Assignor>,
-    pub names: Option<BTreeSet<String>>,
-    /// An empty one removes the pattern.
-    pub pattern: Option<String>,
-}
-
-impl Heartbeat {
-    /// Returns what the member wants to be, if it is `stored` so far. `None` if it wants to leave,
-    /// or is no member.
-    pub(super) fn spec(&self, stored: Option<MemberSpec>) -> Option<MemberSpec> {
-        let mut spec = match self.action {
-            Action::Join => MemberSpec {
-                id: self.from.id.clone(),
-                instance: self.from.instance.clone(),
-                kind: MemberKind::Kafka,
-                client_id: self.client_id.clone(),
-                client_host: self.client_host.clone(),
-                session_timeout_ms: self.session_timeout_ms,
-                rebalance_timeout_ms: None,
-                assignor: None,
-                names: BTreeSet::new(),
-                pattern: None,
-            },
-            Action::Heartbeat(_) => stored?,
-            Action::Leave { .. } | Action::Commit(_) | Action::Pending(_) | Action::Seek(_) => {
-                return None;
-            }
-        };
-        spec.rebalance_timeout_ms = self.rebalance_timeout_ms.or(spec.rebalance_timeout_ms);
-        spec.assignor = self.assignor.or(spec.assignor);
-        spec.names = self.names.clone().unwrap_or(spec.names);
-        let pattern = self.pattern.clone().or(spec.pattern);
-        spec.pattern = pattern.filter(|it| !it.is_empty());
-        Some(spec)
-    }
-}
 
 /// A request of a member whose ranges routers assign.
 pub enum MemberCall {
