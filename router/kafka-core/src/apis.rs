@@ -119,7 +119,7 @@ offer! {
         Structs(&[Text, Blob]),
     ];
     DescribeGroups(DescribeGroupsRequest), 0..=5, &[Array(&Text), Since(3, &I8)];
-    ListGroups(ListGroupsRequest), 0..=4, &[Since(4, &Array(&Text))];
+    ListGroups(ListGroupsRequest), 0..=5, &[Since(4, &Array(&Text)), Since(5, &Array(&Text))];
     SaslHandshake(SaslHandshakeRequest), 0..=1, &[Text];
     ApiVersions(ApiVersionsRequest), 0..=4, &[Since(3, &Text), Since(3, &Text)];
     CreateTopics(CreateTopicsRequest), 2..=7, &[
@@ -185,6 +185,7 @@ offer! {
         Text, Text, I32, Text, Text, I32, Array(&Text), Since(1, &Text), Text,
         Structs(&[UUID, Array(&I32)]),
     ];
+    ConsumerGroupDescribe(ConsumerGroupDescribeRequest), 0..=1, &[Array(&Text), I8];
 }
 
 pub(crate) fn decode<M: Decodable>(bytes: &mut Bytes, version: i16) -> Result<M, BadRequest> {

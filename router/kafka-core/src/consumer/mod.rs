@@ -2,9 +2,13 @@
 //! (ADR 120). Kafka calls this the consumer protocol. Its coordinator is `router_core::group`.
 
 mod answer;
+mod describe;
 mod heartbeat;
+#[cfg(test)]
+mod tests;
 
 pub use answer::{Failure, answer_heartbeat, failed_heartbeat};
+pub use describe::{describe, describe_as_classic, state_of};
 pub use heartbeat::{Heartbeat, Sender};
 
 use seamlog_group::membership::RangeKey;

@@ -87,6 +87,10 @@ pub enum GroupState {
     Empty,
     PreparingRebalance,
     CompletingRebalance,
+    /// With KIP-848, the assignor has yet to run.
+    Assigning,
+    /// With KIP-848, ranges are on their way to their targets.
+    Reconciling,
     Stable,
 }
 
@@ -96,6 +100,8 @@ impl GroupState {
             GroupState::Empty => "Empty",
             GroupState::PreparingRebalance => "PreparingRebalance",
             GroupState::CompletingRebalance => "CompletingRebalance",
+            GroupState::Assigning => "Assigning",
+            GroupState::Reconciling => "Reconciling",
             GroupState::Stable => "Stable",
         }
     }

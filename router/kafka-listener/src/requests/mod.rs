@@ -118,6 +118,7 @@ impl Handlers {
             Request::OffsetDelete(it) => reply(groups::offset_delete(cx, it)),
             Request::ListGroups(it) => reply(groups::list_groups(cx, it)),
             Request::DescribeGroups(it) => reply(groups::describe_groups(cx, it)),
+            Request::ConsumerGroupDescribe(it) => reply(groups::consumer_describe(cx, it)),
             Request::DeleteGroups(it) => reply(groups::delete_groups(cx, it)),
 
             Request::InitProducerId(it) => reply(transactions::init_producer_id(cx, it)),

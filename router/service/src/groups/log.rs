@@ -64,21 +64,28 @@ impl GroupLog {
             let detail = format!("the group {other:?} has the same hash; choose another name");
             return Err(WireError::refused(ErrorCode::AlreadyExists, detail).into());
         }
-        if state.pending().next().is_some() {
-            session.cluster.open_ranges.note(range, state.next());
-        }
         let writer = Writer {
             id: rand::random(),
             read_until: state.next(),
         };
-        Ok(GroupLog {
+        let opened = GroupLog {
             session: session.clone(),
             id,
             hashed_name: name.filter(|it| !is_plain_name(it)).map(str::to_owned),
             log,
             writer,
             upkeep: Upkeep::new(session.clone(), range),
-        })
+        };
+        opened.note_pending();
+        Ok(opened)
+    }
+
+    /// Has the search for hanging transactions check those that have offsets here.
+    pub fn note_pending(&self) {
+        if self.state().pending().next().is_some() {
+            let open_ranges = &self.session.cluster.open_ranges;
+            open_ranges.note(self.range(), self.state().next());
+        }
     }
 
     /// Returns the state as far as the log is read. It includes every write that has returned.

@@ -13,6 +13,7 @@ use kafka_protocol::messages::offset_fetch_response::{
 };
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest, OffsetFetchResponse, TopicName};
 use router_service::coordination::{Commits, Request};
+use seamlog_group::member::Caller;
 use seamlog_transport::pool::Held;
 use seamlog_wire::access::Resource;
 use seamlog_wire::policy::Operation;
@@ -34,7 +35,8 @@ pub async fn offset_fetch(cx: &Context, request: OffsetFetchRequest) -> OffsetFe
         let wanted = request
             .topics
             .map(|all| Vec::from_iter(all.into_iter().map(|it| (it.name, it.partition_indexes))));
-        return unbatched(fetch_group(cx, request.group_id, wanted, is_stable, &mut held).await);
+        let answer = fetch_group(cx, request.group_id, None, wanted, is_stable, &mut held);
+        return unbatched(answer.await);
     }
     let mut response = OffsetFetchResponse::default();
     let mut seen = BTreeSet::new();
@@ -43,8 +45,14 @@ pub async fn offset_fetch(cx: &Context, request: OffsetFetchRequest) -> OffsetFe
             let wanted = group.topics.map(|all| {
                 Vec::from_iter(all.into_iter().map(|it| (it.name, it.partition_indexes)))
             });
-            let answer = fetch_group(cx, group.group_id, wanted, is_stable, &mut held).await;
-            response.groups.push(answer);
+            let member = group.member_id.zip(u64::try_from(group.member_epoch).ok());
+            let from = member.map(|(id, epoch)| Caller {
+                id: id.to_string(),
+                instance: None,
+                epoch,
+            });
+            let answer = fetch_group(cx, group.group_id, from, wanted, is_stable, &mut held);
+            response.groups.push(answer.await);
         }
     }
     response
@@ -56,14 +64,13 @@ pub async fn offset_fetch(cx: &Context, request: OffsetFetchRequest) -> OffsetFe
 async fn fetch_group(
     cx: &Context,
     group: GroupId,
+    from: Option<Caller>,
     wanted: Option<Wanted>,
     is_stable: bool,
     held: &mut Vec<Held>,
 ) -> OffsetFetchResponseGroup {
-    let outcome = cx
-        .groups
-        .ask(&cx.session, group.as_str(), Request::FetchCommits)
-        .await;
+    let ask = |reply| Request::FetchCommits(from, reply);
+    let outcome = cx.groups.ask(&cx.session, group.as_str(), ask).await;
     let outcome = hold(outcome, held);
     let error_code = code(&outcome);
     let mut commits = outcome.unwrap_or_default();

@@ -8,7 +8,7 @@ mod consumer;
 mod convert;
 mod members;
 
-pub use admin::{delete_groups, describe_groups, list_groups};
+pub use admin::{consumer_describe, delete_groups, describe_groups, list_groups};
 pub use commit::{offset_commit, offset_delete, txn_offset_commit};
 pub use committed::offset_fetch;
 pub use consumer::consumer_heartbeat;

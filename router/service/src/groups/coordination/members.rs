@@ -10,6 +10,7 @@ use crate::process::error::unavailable;
 use crate::session::handle::Session;
 use router_core::group::{Action, Call, Coordinator, Released, barrier};
 use router_kafka_core::consumer::Heartbeat;
+use router_kafka_core::group::{Outcome, ResponseError};
 use seamlog_group::kafka::{RangeCommit, TopicCommits};
 use seamlog_group::member::{Caller, MemberAction, MemberAnswer, MemberRequest, Refusal};
 use seamlog_group::membership::{MemberKind, MemberSpec, RangeKey};
@@ -70,6 +71,15 @@ impl Members {
         };
         let asker = Asker::KafkaCommit(reply, is_pending);
         self.coordinator.take(call, asker);
+    }
+
+    /// Checks a Kafka client that asks for its offsets. An earlier epoch does no harm there.
+    pub fn check_reader(&mut self, group: &Group, from: &Caller) -> Outcome<()> {
+        match self.coordinator.member(group, &from.id) {
+            Some(member) if member.has_had(from.epoch) => Ok(()),
+            Some(_) => Err(ResponseError::StaleMemberEpoch),
+            None => Err(ResponseError::UnknownMemberId),
+        }
     }
 
     /// Takes a request for the next round.
@@ -187,6 +197,9 @@ impl Members {
         for (asker, said) in round.answers {
             asker.answer(Ok(said));
         }
+        if waits_for_transaction(log.state()) {
+            log.note_pending();
+        }
         if round.entries.is_empty() {
             return Ok(());
         }
@@ -205,6 +218,15 @@ impl Members {
             asker.answer(Err(error.clone()));
         }
     }
+}
+
+/// Whether nobody can acquire some range until a transaction ends.
+fn waits_for_transaction(group: &Group) -> bool {
+    let pending = group.pending_ranges();
+    let mut ranges = pending
+        .iter()
+        .filter_map(|it| group.membership().range(*it));
+    ranges.any(|it| it.owner.is_none() && it.target.is_some())
 }
 
 /// Fails until all routers can read the entries of such members.

@@ -8,7 +8,7 @@ mod shared;
 mod subscription;
 mod task;
 
-pub use request::{Commits, Copied, Reply, Request};
+pub use request::{Commits, Copied, Described, Reply, Request, Summary};
 
 use crate::session::handle::Session;
 use parking_lot::Mutex;

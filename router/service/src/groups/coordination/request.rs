@@ -8,6 +8,7 @@ use router_kafka_core::group::{
 };
 use seamlog_group::kafka::{PendingCommits, TopicCommits};
 use seamlog_group::member::{Caller, MemberAction, MemberAnswer, MemberRequest};
+use seamlog_group::membership::Membership;
 use seamlog_group::state::ApplyOutcome;
 use seamlog_transport::pool::Held;
 use seamlog_wire::policy::Operation;
@@ -22,6 +23,23 @@ pub type Reply<T> = oneshot::Sender<Outcome<T>>;
 
 /// A copy of a group's state, and the memory to hold until the answer is built.
 pub type Copied<T> = (T, Held);
+
+/// The producer in whose transaction offsets are, where its request comes from, and the
+/// transaction's number.
+pub type Transaction = (Instance, Origin, Option<u64>);
+
+/// A group's members, by Kafka's name for its type.
+pub enum Described {
+    Classic(Description),
+    /// Routers assign the ranges.
+    Consumer(Membership),
+}
+
+pub struct Summary {
+    pub state: GroupState,
+    pub protocol_type: String,
+    pub is_classic: bool,
+}
 
 #[derive(Clone, Default)]
 pub struct Commit {
@@ -114,18 +132,16 @@ pub enum Request {
         who: Identity,
         generation: i32,
         topics: Vec<TopicCommits>,
-        /// The producer in whose transaction the offsets are, where its request comes from, and
-        /// the transaction's number.
-        transaction: Option<(Instance, Origin, Option<u64>)>,
+        transaction: Option<Transaction>,
         reply: Reply<()>,
     },
-    FetchCommits(Reply<Copied<Commits>>),
+    /// A member of KIP-848 names itself.
+    FetchCommits(Option<Caller>, Reply<Copied<Commits>>),
     /// The answer names the topics that keep their commits, because members subscribe to them.
     DeleteCommits(Vec<TopicCommits>, Reply<BTreeSet<String>>),
     /// The answer is `None` if there is no such group.
-    Describe(Reply<Copied<Option<Description>>>),
-    /// Like `Describe`, but the answer has only the state and the protocol type.
-    List(Reply<Copied<Option<(GroupState, String)>>>),
+    Describe(Reply<Copied<Option<Described>>>),
+    List(Reply<Copied<Option<Summary>>>),
     Delete(Reply<()>),
 }
 
@@ -140,7 +156,7 @@ impl Request {
             | Request::Heartbeat { .. }
             | Request::Leave(..)
             | Request::Commit { .. } => Operation::Read,
-            Request::FetchCommits(_) | Request::Describe(_) | Request::List(_) => {
+            Request::FetchCommits(..) | Request::Describe(_) | Request::List(_) => {
                 Operation::Describe
             }
             Request::DeleteCommits(..) | Request::Delete(_) => Operation::Delete,
@@ -151,7 +167,7 @@ impl Request {
     /// partition if OffsetFetch finds no coordinator, and the Java client stops if a heartbeat
     /// finds a coordinator that is still loading.
     pub(super) fn unavailable(&self) -> ResponseError {
-        if matches!(self, Request::FetchCommits(_)) && !traps::active(Trap::ReaderGivesUp) {
+        if matches!(self, Request::FetchCommits(..)) && !traps::active(Trap::ReaderGivesUp) {
             return ResponseError::CoordinatorLoadInProgress;
         }
         ResponseError::CoordinatorNotAvailable
@@ -175,7 +191,7 @@ impl Request {
             | Request::Commit { reply, .. }
             | Request::Delete(reply) => answer(reply, Err(error)),
             Request::Leave(_, reply) => answer(reply, Err(error)),
-            Request::FetchCommits(reply) => answer(reply, Err(error)),
+            Request::FetchCommits(_, reply) => answer(reply, Err(error)),
             Request::DeleteCommits(_, reply) => answer(reply, Err(error)),
             Request::Describe(reply) => answer(reply, Err(error)),
             Request::List(reply) => answer(reply, Err(error)),
@@ -197,7 +213,7 @@ impl Request {
             Request::Commit { topics, .. } => commits_bytes(topics),
             Request::Heartbeat { .. }
             | Request::Leave(..)
-            | Request::FetchCommits(_)
+            | Request::FetchCommits(..)
             | Request::DeleteCommits(..)
             | Request::Describe(_)
             | Request::List(_)
@@ -223,7 +239,7 @@ impl Request {
 
     /// Whether the answer must reflect all that others have written to the log.
     pub(super) fn needs_latest(&self) -> bool {
-        matches!(self, Request::FetchCommits(_) | Request::Delete(_))
+        matches!(self, Request::FetchCommits(..) | Request::Delete(_))
     }
 }
 

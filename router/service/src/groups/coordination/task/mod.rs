@@ -4,7 +4,10 @@
 //! The task takes all waiting requests, writes what they changed in one append, and confirms the
 //! changes afterwards. After any failure it ends, and the next task starts from the log.
 
-use super::commits::{commit_outcome, commits_of};
+mod classic;
+mod offsets;
+mod operators;
+
 use super::members::Members;
 use super::request::{Copied, MemberCall, MemberReply, Reply, Request, answer};
 use super::shared::Shared;
@@ -12,24 +15,17 @@ use crate::groups::failure::{GroupLogError, final_without_copy};
 use crate::groups::log::GroupLog;
 use crate::process::error::unavailable;
 use crate::session::handle::Session;
-use router_core::group::Action;
-use router_kafka_core::group::{
-    Coordinator, Description, GroupState, JoinAnswer, Outcome, Output, ResponseError, Synced,
-};
-use seamlog_group::kafka::{
-    CONSUMER_PROTOCOL, KafkaChange, KafkaMember, PendingCommits, Round, TopicCommits,
-};
-use seamlog_group::member::{Caller, MemberAnswer, Refusal};
-use seamlog_group::membership::MemberKind;
-use seamlog_group::state::{ApplyOutcome, Group};
+use router_kafka_core::group::{Coordinator, JoinAnswer, Outcome, ResponseError, Synced};
+use seamlog_group::kafka::{KafkaChange, Round};
+use seamlog_group::member::{MemberAnswer, Refusal};
+use seamlog_group::membership::Membership;
+use seamlog_group::state::Group;
 use seamlog_transport::clock::Clock;
 use seamlog_transport::pool::Held;
 use seamlog_wire::admin::MAX_SESSION_MS;
 use seamlog_wire::policy::Operation;
-use seamlog_wire::traps::{self, Trap};
-use seamlog_wire::txn::{Instance, Origin};
 use seamlog_wire::{ErrorCode, Tick, WireError};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::future::pending;
 use tokio::sync::mpsc;
 
@@ -186,17 +182,6 @@ impl<'a> GroupTask<'a> {
         due.or((now < self.idle_at).then_some(self.idle_at))
     }
 
-    /// Returns when a log with members needs an entry, so that it does not expire. After a takeover
-    /// that is at once: the entry also fences the old coordinator, before it can evict a member.
-    fn alive_at(&self) -> Option<Tick> {
-        let log = self.log.as_ref()?;
-        let interval_ms = log.alive_interval().as_millis() as u64;
-        let due = self
-            .written_at
-            .map_or(Tick(0), |at| at.after_ms(interval_ms));
-        (self.is_coordinator && !log.state().kafka_members().is_empty()).then_some(due)
-    }
-
     async fn step(&mut self) -> Result<(), TaskError> {
         let received_at = self.clock.now();
         if self.log.is_none() {
@@ -268,21 +253,6 @@ impl<'a> GroupTask<'a> {
         }
     }
 
-    /// Reads all that others have confirmed. A group with members instead writes before it
-    /// answers, which fails if another router has taken it over.
-    async fn read_latest(&mut self) -> Result<(), GroupLogError> {
-        let Some(log) = &mut self.log else {
-            return Ok(());
-        };
-        if log.state().kafka_members().is_empty() {
-            return self.shared.freshness.read_all(log).await;
-        }
-        if !traps::active(Trap::StaleCommitRead) {
-            self.written_at = None;
-        }
-        log.refresh().await
-    }
-
     /// Creates the group. If metad refuses that for good, returns an error that clients show.
     async fn create(&mut self, client: &Session) -> Result<Outcome<()>, GroupLogError> {
         let (own, shared) = (self.own, self.shared);
@@ -331,8 +301,6 @@ impl<'a> GroupTask<'a> {
 
     async fn take(&mut self, client: &Session, request: Request) -> Result<(), TaskError> {
         let now = self.clock.now();
-        let is_assigned = self.state().is_some_and(Group::has_membership);
-        let is_assigned = is_assigned && !self.coordinator.has_members();
         match request {
             Request::Member(call, reply) => self.take_member(client, call, reply).await?,
             Request::AddOffsets(pending, reply) if self.log.is_some() => {
@@ -342,101 +310,27 @@ impl<'a> GroupTask<'a> {
             Request::AddOffsets(..) => {}
             Request::Commit {
                 who,
-                generation: epoch @ 0..,
+                generation,
                 topics,
                 transaction,
                 reply,
-            } if is_assigned => {
-                let from = Caller {
-                    id: who.member,
-                    instance: who.instance,
-                    epoch: epoch as u64,
-                };
-                let action = match transaction {
-                    Some(of) => Action::Pending(pending_in(of, topics)),
-                    None => Action::Commit(topics),
-                };
-                self.members.commit(from, action, reply);
+            } => self.commit(who, generation, topics, transaction, reply),
+            Request::FetchCommits(from, reply) => {
+                answer(reply, self.fetch_commits(client, from).await?);
             }
-            Request::Commit {
-                transaction: None,
-                reply,
-                ..
-            } if self.has_assigned_members() => answer(reply, Err(ResponseError::UnknownMemberId)),
-            Request::Join(join, reply) => {
-                if self.has_assigned_members() || self.has_native_members().await? {
-                    answer(reply, Err(ResponseError::InconsistentGroupProtocol));
-                } else {
-                    self.coordinator.join(now, join, reply);
-                }
-            }
+            Request::Join(join, reply) => self.join(join, reply).await?,
             Request::Sync(sync, reply) => self.coordinator.sync(now, sync, reply),
             Request::Heartbeat {
                 who,
                 generation,
                 reply,
             } => answer(reply, self.coordinator.heartbeat(now, &who, generation)),
-            Request::Leave(leaving, reply) => {
-                let outcomes = self.coordinator.leave(now, &leaving);
-                self.flush().await?;
-                answer(reply, Ok(outcomes));
-            }
-            Request::Commit {
-                who,
-                generation,
-                topics,
-                transaction: Some(of),
-                reply,
-            } => match self.coordinator.admit_pending(now, &who, generation) {
-                Ok(()) => {
-                    let pending = pending_in(of, topics);
-                    self.commits.push((KafkaChange::Pending(pending), reply));
-                }
-                Err(error) => answer(reply, Err(error)),
-            },
-            Request::Commit {
-                who,
-                generation,
-                topics,
-                transaction: None,
-                reply,
-            } => match self.coordinator.admit_commit(now, &who, generation) {
-                Ok(()) if traps::active(Trap::CommitConfirmedEarly) => {
-                    answer(reply, Ok(()));
-                    let (unheard, _) = tokio::sync::oneshot::channel();
-                    self.commits.push((KafkaChange::Offsets(topics), unheard));
-                }
-                Ok(()) => self.commits.push((KafkaChange::Offsets(topics), reply)),
-                Err(error) => answer(reply, Err(error)),
-            },
-            Request::FetchCommits(reply) => {
-                self.flush().await?;
-                let own = self.own;
-                let state = self.state();
-                if let Some(log) = &self.log
-                    && log.state().pending().next().is_some()
-                {
-                    own.cluster
-                        .open_ranges
-                        .note(log.range(), log.state().next());
-                }
-                let commits = || state.map(|it| commits_of(own, it)).unwrap_or_default();
-                let bytes = state.map_or(0, Group::memory_bytes);
-                answer(reply, copy_for(client, bytes, commits));
-            }
+            Request::Leave(leaving, reply) => answer(reply, Ok(self.leave(&leaving).await?)),
             Request::DeleteCommits(topics, reply) => {
                 answer(reply, self.delete_commits(topics).await?)
             }
-            Request::Describe(reply) => {
-                let describe = || self.with_native_members(self.coordinator.describe());
-                answer(reply, copy_for(client, self.state_bytes(), describe));
-            }
-            Request::List(reply) => {
-                let summary = self.with_native_members(self.coordinator.summarize());
-                let summary = summary.map(|it| (it.state, it.round.protocol_type));
-                let bytes = summary.as_ref().map_or(0, |(_, kind)| kind.len());
-                answer(reply, copy_for(client, bytes, || summary));
-            }
+            Request::Describe(reply) => answer(reply, self.describe(client)),
+            Request::List(reply) => answer(reply, self.summarize(client)),
             Request::Delete(reply) => answer(reply, self.delete(client).await?),
         }
         Ok(())
@@ -471,65 +365,16 @@ impl<'a> GroupTask<'a> {
         Ok(())
     }
 
+    /// Returns the members whose ranges routers assign, unless the group is a classic one.
+    fn membership(&self) -> Option<&Membership> {
+        let is_assigned = |it: &&Group| it.has_membership() && !self.coordinator.has_members();
+        self.state().filter(is_assigned).map(Group::membership)
+    }
+
     /// Whether the group has members whose ranges routers assign.
     fn has_assigned_members(&self) -> bool {
         let has_some = |it: &Group| !it.membership().members().is_empty();
         self.state().is_some_and(has_some)
-    }
-
-    /// Writes the admitted commits and a rebalance's result, and then answers the waiting clients.
-    async fn flush(&mut self) -> Result<(), TaskError> {
-        let Output {
-            round,
-            joins,
-            syncs,
-        } = self.coordinator.take_output();
-        let (mut changes, replies): (Vec<_>, Vec<_>) = self.commits.drain(..).unzip();
-        changes.extend(round.map(KafkaChange::Round));
-        if changes.is_empty() && self.alive_at().is_some_and(|at| at <= self.clock.now()) {
-            changes.push(KafkaChange::Alive);
-        }
-        let outcomes = self.write(changes).await?;
-        let (for_members, for_task) = match outcomes.get(replies.len()) {
-            None | Some(ApplyOutcome::Applied) => (Ok(()), Ok(())),
-            Some(&ApplyOutcome::Full(what)) => (
-                Err(ResponseError::GroupMaxSizeReached),
-                Err(TaskError::Full(what)),
-            ),
-            Some(ApplyOutcome::OtherKind) => (
-                Err(ResponseError::InconsistentGroupProtocol),
-                Err(TaskError::NativeMembers),
-            ),
-            Some(
-                ApplyOutcome::Stale
-                | ApplyOutcome::NotAMember
-                | ApplyOutcome::Fenced(_)
-                | ApplyOutcome::InUse(_)
-                | ApplyOutcome::ProducerFenced
-                | ApplyOutcome::AskAgain,
-            ) => return Err(GroupLogError::Superseded.into()),
-        };
-        for (reply, applied) in replies.into_iter().zip(&outcomes) {
-            answer(reply, commit_outcome(applied));
-        }
-        for (reply, outcome) in joins {
-            answer(reply, for_members.and(outcome));
-        }
-        for (reply, outcome) in syncs {
-            answer(reply, for_members.and(outcome));
-        }
-        for_task
-    }
-
-    async fn write(&mut self, changes: Vec<KafkaChange>) -> Result<Vec<ApplyOutcome>, TaskError> {
-        if changes.is_empty() {
-            return Ok(Vec::new());
-        }
-        self.written_at = Some(self.clock.now());
-        let log = self.log.as_mut().expect("a join or a commit created it");
-        let outcomes = log.write(changes).await;
-        log.charge(&self.payer);
-        Ok(outcomes?)
     }
 
     async fn has_native_members(&mut self) -> Result<bool, GroupLogError> {
@@ -537,89 +382,6 @@ impl<'a> GroupTask<'a> {
             Some(log) => log.has_native_members().await,
             None => Ok(false),
         }
-    }
-
-    /// Shows the SDK's members as consumers without assignments, so that Kafka's tools show their
-    /// lag.
-    fn with_native_members(&self, mut description: Description) -> Option<Description> {
-        for (id, native) in self.state()?.members() {
-            description.state = GroupState::Stable;
-            description.round.protocol_type = CONSUMER_PROTOCOL.into();
-            description.round.members.push(KafkaMember {
-                id: id.to_string(),
-                client_id: native.label.clone(),
-                ..KafkaMember::default()
-            });
-        }
-        Some(description)
-    }
-
-    async fn delete_commits(
-        &mut self,
-        mut topics: Vec<TopicCommits>,
-    ) -> Result<Outcome<BTreeSet<String>>, TaskError> {
-        self.flush().await?;
-        if self.log.is_none() {
-            return Ok(Err(ResponseError::GroupIdNotFound));
-        }
-        let has_sdk = self
-            .state()
-            .is_some_and(|it| it.has_member_of(MemberKind::Sdk));
-        if has_sdk || self.has_native_members().await? {
-            return Ok(Err(ResponseError::NonEmptyGroup));
-        }
-        let mut subscribed = match self.coordinator.subscriptions() {
-            Ok(subscribed) => subscribed,
-            Err(error) => return Ok(Err(error)),
-        };
-        let assigned = self
-            .state()
-            .into_iter()
-            .flat_map(|it| it.membership().topics());
-        subscribed.extend(assigned.map(|(_, it)| it.name.clone()));
-        topics.retain(|it| !subscribed.contains(&it.topic.topic));
-        let outcomes = self.write(vec![KafkaChange::Offsets(topics)]).await?;
-        Ok(outcomes
-            .iter()
-            .try_for_each(commit_outcome)
-            .map(|()| subscribed))
-    }
-
-    async fn delete(&mut self, client: &Session) -> Result<Outcome<()>, TaskError> {
-        self.flush().await?;
-        let has_members = self.coordinator.has_members() || self.has_assigned_members();
-        if has_members || self.has_native_members().await? {
-            return Ok(Err(ResponseError::NonEmptyGroup));
-        }
-        let Some(log) = self.log.take() else {
-            return Ok(Err(ResponseError::GroupIdNotFound));
-        };
-        log.delete(client).await?;
-        self.start_from(None);
-        Ok(Ok(()))
-    }
-
-    /// Deletes a group whose members have left without a commit, because each log is a topic.
-    async fn delete_if_unused(&mut self) -> Result<(), TaskError> {
-        let is_unused = |it: &Group| !it.has_commits() && !it.has_members();
-        if self.had_members
-            && let Some(log) = self.log.take_if(|it| is_unused(it.state()))
-        {
-            log.delete(self.own).await?;
-        }
-        Ok(())
-    }
-}
-
-fn pending_in(
-    (by, origin, number): (Instance, Origin, Option<u64>),
-    topics: Vec<TopicCommits>,
-) -> PendingCommits {
-    PendingCommits {
-        by,
-        origin,
-        number,
-        topics,
     }
 }
 
