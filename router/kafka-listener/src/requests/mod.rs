@@ -112,11 +112,13 @@ impl Handlers {
             Request::SyncGroup(it) => reply(groups::sync_group(cx, it)),
             Request::Heartbeat(it) => reply(groups::heartbeat(cx, it)),
             Request::LeaveGroup(it) => reply(groups::leave_group(cx, it)),
+            Request::ConsumerGroupHeartbeat(it) => reply(groups::consumer_heartbeat(cx, it)),
             Request::OffsetCommit(it) => reply(groups::offset_commit(cx, it)),
             Request::OffsetFetch(it) => reply(groups::offset_fetch(cx, it)),
             Request::OffsetDelete(it) => reply(groups::offset_delete(cx, it)),
             Request::ListGroups(it) => reply(groups::list_groups(cx, it)),
             Request::DescribeGroups(it) => reply(groups::describe_groups(cx, it)),
+            Request::ConsumerGroupDescribe(it) => reply(groups::consumer_describe(cx, it)),
             Request::DeleteGroups(it) => reply(groups::delete_groups(cx, it)),
 
             Request::InitProducerId(it) => reply(transactions::init_producer_id(cx, it)),

@@ -1,13 +1,14 @@
 //! What the handlers of clients' requests ask of a group's task.
 
 use router_core::group::Action;
+use router_kafka_core::consumer::Heartbeat;
 use router_kafka_core::group::{
     Description, GroupState, Identity, Join, JoinAnswer, Outcome, ResponseError, SyncRequest,
     Synced,
 };
 use seamlog_group::kafka::{PendingCommits, TopicCommits};
 use seamlog_group::member::{Caller, MemberAction, MemberAnswer, MemberRequest};
-use seamlog_group::membership::{Assignor, MemberKind, MemberSpec};
+use seamlog_group::membership::Membership;
 use seamlog_group::state::ApplyOutcome;
 use seamlog_transport::pool::Held;
 use seamlog_wire::policy::Operation;
@@ -22,6 +23,23 @@ pub type Reply<T> = oneshot::Sender<Outcome<T>>;
 
 /// A copy of a group's state, and the memory to hold until the answer is built.
 pub type Copied<T> = (T, Held);
+
+/// The producer in whose transaction offsets are, where its request comes from, and the
+/// transaction's number.
+pub type Transaction = (Instance, Origin, Option<u64>);
+
+/// A group's members, by Kafka's name for its type.
+pub enum Described {
+    Classic(Description),
+    /// Routers assign the ranges.
+    Consumer(Membership),
+}
+
+pub struct Summary {
+    pub state: GroupState,
+    pub protocol_type: String,
+    pub is_classic: bool,
+}
 
 #[derive(Clone, Default)]
 pub struct Commit {
@@ -41,52 +59,6 @@ pub struct Commits {
 /// Like [`Reply`], for a member whose ranges routers assign. The error is `TopicDeleted` if the
 /// group is gone, and `Fenced` below format level 5.
 pub type MemberReply = oneshot::Sender<Result<MemberAnswer, WireError>>;
-
-/// A ConsumerGroupHeartbeat. A setting that is `None` stays as it is.
-pub struct Heartbeat {
-    pub from: Caller,
-    /// `Join`, `Heartbeat` or `Leave`.
-    pub action: Action,
-    pub client_id: String,
-    pub client_host: String,
-    pub session_timeout_ms: u64,
-    pub rebalance_timeout_ms: Option<u64>,
-    pub assignor: Option<Assignor>,
-    pub names: Option<BTreeSet<String>>,
-    /// An empty one removes the pattern.
-    pub pattern: Option<String>,
-}
-
-impl Heartbeat {
-    /// Returns what the member wants to be, if it is `stored` so far. `None` if it wants to leave,
-    /// or is no member.
-    pub(super) fn spec(&self, stored: Option<MemberSpec>) -> Option<MemberSpec> {
-        let mut spec = match self.action {
-            Action::Join => MemberSpec {
-                id: self.from.id.clone(),
-                instance: self.from.instance.clone(),
-                kind: MemberKind::Kafka,
-                client_id: self.client_id.clone(),
-                client_host: self.client_host.clone(),
-                session_timeout_ms: self.session_timeout_ms,
-                rebalance_timeout_ms: None,
-                assignor: None,
-                names: BTreeSet::new(),
-                pattern: None,
-            },
-            Action::Heartbeat(_) => stored?,
-            Action::Leave { .. } | Action::Commit(_) | Action::Pending(_) | Action::Seek(_) => {
-                return None;
-            }
-        };
-        spec.rebalance_timeout_ms = self.rebalance_timeout_ms.or(spec.rebalance_timeout_ms);
-        spec.assignor = self.assignor.or(spec.assignor);
-        spec.names = self.names.clone().unwrap_or(spec.names);
-        let pattern = self.pattern.clone().or(spec.pattern);
-        spec.pattern = pattern.filter(|it| !it.is_empty());
-        Some(spec)
-    }
-}
 
 /// A request of a member whose ranges routers assign.
 pub enum MemberCall {
@@ -160,18 +132,16 @@ pub enum Request {
         who: Identity,
         generation: i32,
         topics: Vec<TopicCommits>,
-        /// The producer in whose transaction the offsets are, where its request comes from, and
-        /// the transaction's number.
-        transaction: Option<(Instance, Origin, Option<u64>)>,
+        transaction: Option<Transaction>,
         reply: Reply<()>,
     },
-    FetchCommits(Reply<Copied<Commits>>),
+    /// A member of KIP-848 names itself.
+    FetchCommits(Option<Caller>, Reply<Copied<Commits>>),
     /// The answer names the topics that keep their commits, because members subscribe to them.
     DeleteCommits(Vec<TopicCommits>, Reply<BTreeSet<String>>),
     /// The answer is `None` if there is no such group.
-    Describe(Reply<Copied<Option<Description>>>),
-    /// Like `Describe`, but the answer has only the state and the protocol type.
-    List(Reply<Copied<Option<(GroupState, String)>>>),
+    Describe(Reply<Copied<Option<Described>>>),
+    List(Reply<Copied<Option<Summary>>>),
     Delete(Reply<()>),
 }
 
@@ -186,7 +156,7 @@ impl Request {
             | Request::Heartbeat { .. }
             | Request::Leave(..)
             | Request::Commit { .. } => Operation::Read,
-            Request::FetchCommits(_) | Request::Describe(_) | Request::List(_) => {
+            Request::FetchCommits(..) | Request::Describe(_) | Request::List(_) => {
                 Operation::Describe
             }
             Request::DeleteCommits(..) | Request::Delete(_) => Operation::Delete,
@@ -197,7 +167,7 @@ impl Request {
     /// partition if OffsetFetch finds no coordinator, and the Java client stops if a heartbeat
     /// finds a coordinator that is still loading.
     pub(super) fn unavailable(&self) -> ResponseError {
-        if matches!(self, Request::FetchCommits(_)) && !traps::active(Trap::ReaderGivesUp) {
+        if matches!(self, Request::FetchCommits(..)) && !traps::active(Trap::ReaderGivesUp) {
             return ResponseError::CoordinatorLoadInProgress;
         }
         ResponseError::CoordinatorNotAvailable
@@ -221,7 +191,7 @@ impl Request {
             | Request::Commit { reply, .. }
             | Request::Delete(reply) => answer(reply, Err(error)),
             Request::Leave(_, reply) => answer(reply, Err(error)),
-            Request::FetchCommits(reply) => answer(reply, Err(error)),
+            Request::FetchCommits(_, reply) => answer(reply, Err(error)),
             Request::DeleteCommits(_, reply) => answer(reply, Err(error)),
             Request::Describe(reply) => answer(reply, Err(error)),
             Request::List(reply) => answer(reply, Err(error)),
@@ -243,7 +213,7 @@ impl Request {
             Request::Commit { topics, .. } => commits_bytes(topics),
             Request::Heartbeat { .. }
             | Request::Leave(..)
-            | Request::FetchCommits(_)
+            | Request::FetchCommits(..)
             | Request::DeleteCommits(..)
             | Request::Describe(_)
             | Request::List(_)
@@ -269,7 +239,7 @@ impl Request {
 
     /// Whether the answer must reflect all that others have written to the log.
     pub(super) fn needs_latest(&self) -> bool {
-        matches!(self, Request::FetchCommits(_) | Request::Delete(_))
+        matches!(self, Request::FetchCommits(..) | Request::Delete(_))
     }
 }
 
