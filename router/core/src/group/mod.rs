@@ -56,6 +56,8 @@ pub struct Coordinator<R> {
     liveness: Liveness,
     /// The members that the present round removes, by the index of its entry.
     removals: BTreeMap<usize, (String, Removal)>,
+    /// Whether the router has read entries back since it last planned.
+    has_read_back: bool,
 }
 
 impl<R> Default for Coordinator<R> {
@@ -66,6 +68,7 @@ impl<R> Default for Coordinator<R> {
             index: Index::default(),
             liveness: Liveness::default(),
             removals: BTreeMap::new(),
+            has_read_back: false,
         }
     }
 }
@@ -105,7 +108,7 @@ impl<R> Coordinator<R> {
 
     /// Returns when the next round is due, unless a call or an entry comes first.
     pub fn deadline(&self) -> Option<Tick> {
-        if self.requests.is_empty() {
+        if self.requests.is_empty() && !self.has_read_back {
             return self.liveness.deadline();
         }
         Some(Tick(0))
@@ -113,6 +116,7 @@ impl<R> Coordinator<R> {
 
     /// Decides a round. The shell also calls this whenever it has read others' entries.
     pub fn plan(&mut self, now: Tick, group: &Group) -> Round<R> {
+        self.has_read_back = false;
         let has_changed = self.index.follow(group);
         self.liveness.observe(now, group, has_changed);
         let mut changes = Vec::new();
@@ -167,6 +171,7 @@ impl<R> Coordinator<R> {
             request.confirm(outcomes);
         }
         self.liveness.confirm(now);
+        self.has_read_back = true;
         let removals = std::mem::take(&mut self.removals).into_iter();
         let applied = removals.filter(|(at, _)| outcomes[*at] == ApplyOutcome::Applied);
         applied.map(|(_, removal)| removal).collect()

@@ -47,6 +47,28 @@ fn a_watch_ends_only_at_news_for_its_member() {
 }
 
 #[test]
+fn a_round_without_a_call_is_followed_by_one_that_wakes_the_watches() {
+    let (mut world, a) = World::with(MemberKind::Sdk);
+    let b = world.assigned(1, join(spec("b", MemberKind::Sdk)));
+    world.assigned(1, release("a", a.epoch, &[1]));
+    let b = world.assigned(1, heartbeat("b", b.epoch));
+    let Router { coordinator, group } = &mut world.routers[1];
+    assert_eq!(
+        coordinator.watch(group, "b".into(), b.generation, "b"),
+        None
+    );
+    let leave = call("a", a.epoch, Action::Leave { returns: false });
+    coordinator.take(leave, "a");
+    let mut answered = Vec::new();
+    while world.routers[1].coordinator.deadline() <= Some(world.now) {
+        let Round { entries, answers } = world.plan(1);
+        answered.extend(answers.into_iter().map(|it| it.0));
+        world.append(1, entries);
+    }
+    assert_eq!(answered, ["a", "b"]);
+}
+
+#[test]
 fn a_repeated_release_or_join_leaves_the_next_term_alone() {
     let (mut world, first) = World::with(MemberKind::Sdk);
     let second = world.assigned(0, release("a", first.epoch, &[0]));
