@@ -11,6 +11,7 @@ use seamlog_group::state::Group;
 use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::{Offset, Tick};
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::{Hash, Hasher};
 
 /// Entries that the router reads within this time share the latest of their times.
 const RESOLUTION_US: u64 = 20_000;
@@ -155,6 +156,26 @@ impl Liveness {
     pub fn confirm(&mut self, now: Tick) {
         for suspicion in self.suspicions.values_mut() {
             suspicion.confirmed_at.get_or_insert(now);
+        }
+    }
+
+    /// Hashes the age of each timer, up to the age at which it has fired.
+    pub fn fingerprint(&self, now: Tick, group: &Group, hasher: &mut impl Hasher) {
+        self.due.map(|due| due.since(now)).hash(hasher);
+        for (key, member) in group.membership().members() {
+            let age = |at: Tick, thirds: u64| now.since(at).min(thirds * third_us(member));
+            let contact = self.contacts.get(key);
+            let heard_at = contact.map(|it| it.heard_at);
+            let suspicion = self.suspicions.get(key);
+            let suspicion =
+                suspicion.filter(|it| (it.last_seen, it.heard_at) == (member.last_seen, heard_at));
+            let revoking = contact.and_then(|it| it.revoking);
+            let revoking = revoking.filter(|(_, epoch)| *epoch == member.epoch);
+            let revoking = revoking.zip(member.spec.rebalance_timeout_ms);
+            age(self.logged_at(member), 2).hash(hasher);
+            heard_at.map(|at| age(at, 2)).hash(hasher);
+            (suspicion.map(|it| it.confirmed_at.map(|at| age(at, 1)))).hash(hasher);
+            (revoking.map(|((since, _), ms)| since.after_ms(ms).since(now))).hash(hasher);
         }
     }
 }

@@ -28,6 +28,7 @@ use seamlog_group::membership::{Change, Member};
 use seamlog_group::state::{ApplyOutcome, Group};
 use seamlog_wire::Tick;
 use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
 
 /// Why a coordinator has removed a member, for the router's log and metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -175,6 +176,15 @@ impl<R> Coordinator<R> {
         let removals = std::mem::take(&mut self.removals).into_iter();
         let applied = removals.filter(|(at, _)| outcomes[*at] == ApplyOutcome::Applied);
         applied.map(|(_, removal)| removal).collect()
+    }
+
+    /// Hashes how far each call has come, and the timers. It leaves out absolute times and offsets,
+    /// so that a model has finitely many states.
+    pub fn fingerprint(&self, now: Tick, group: &Group, hasher: &mut impl Hasher) {
+        for (_, request) in &self.requests {
+            request.progress().hash(hasher);
+        }
+        self.liveness.fingerprint(now, group, hasher);
     }
 
     /// Visits the watches only if one can have news, so that idle members cost no square.

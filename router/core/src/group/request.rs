@@ -11,6 +11,7 @@ use seamlog_group::membership::{
 use seamlog_group::state::{ApplyOutcome, Group};
 use seamlog_wire::Tick;
 use seamlog_wire::traps::{self, Trap};
+use std::hash::Hash;
 
 /// What a call needs in a round.
 pub enum Step {
@@ -25,7 +26,7 @@ pub enum Step {
 }
 
 /// The steps of a call, in order. A call omits those that it does not need.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Stage {
     Join,
     Act,
@@ -88,6 +89,11 @@ impl Request {
         let outcome = self.entry.take().map(|at| outcomes[at].clone());
         self.failure = outcome.filter(|it| *it != ApplyOutcome::Applied);
         self.is_fresh = true;
+    }
+
+    pub fn progress(&self) -> impl Hash {
+        let flags = [self.is_fresh, self.is_renewed, self.needs_renewal];
+        (self.stage, self.entry, flags)
     }
 
     /// Returns whether `stage` is still to come, and passes it.

@@ -187,7 +187,7 @@ impl Protocol for Copies {
         }
     }
 
-    fn steps() -> [Vec<Step>; 2] {
+    fn steps(&self) -> [Vec<Step>; 2] {
         use Step::*;
         let each = |steps: &[fn(u8) -> Step]| {
             Vec::from_iter(steps.iter().flat_map(|it| (0..NODES as u8).map(it)))

@@ -107,7 +107,7 @@ impl Protocol for Disks {
         }
     }
 
-    fn steps() -> [Vec<Step>; 2] {
+    fn steps(&self) -> [Vec<Step>; 2] {
         use Step::*;
         [
             vec![

@@ -16,7 +16,7 @@ pub trait Protocol {
 
     fn start(&mut self) -> Self::State;
     /// Returns the ordinary steps and the faults.
-    fn steps() -> [Vec<Self::Step>; 2];
+    fn steps(&self) -> [Vec<Self::Step>; 2];
     /// Changes `state`, or returns `None` if the step is impossible there. Panics at a violation.
     fn take(&mut self, state: &mut Self::State, step: Self::Step) -> Option<()>;
     /// Returns whether `state` is a goal. Ordinary steps must lead from every state to some goal.
@@ -82,7 +82,7 @@ struct Search<P: Protocol> {
 impl<P: Protocol> Search<P> {
     /// Visits the states in the order of their number of faults, so that none needs two visits.
     fn run(&mut self, max_faults: u8) {
-        let ([ordinary, faults], start) = (P::steps(), self.model.start());
+        let ([ordinary, faults], start) = (self.model.steps(), self.model.start());
         self.add(start);
         let mut sources = self.drain(&ordinary, max_faults > 0);
         for faults_left in (0..max_faults).rev() {

@@ -150,7 +150,7 @@ impl Protocol for Reads {
         }
     }
 
-    fn steps() -> [Vec<Step>; 2] {
+    fn steps(&self) -> [Vec<Step>; 2] {
         use Step::*;
         let mut ordinary = vec![WritePlain, WriteInNewEpoch];
         for (producer, version) in [(0, Version::Before), (1, Version::After)] {

@@ -27,8 +27,8 @@ impl Protocol for Hole {
         }
     }
 
-    fn steps() -> [Vec<Step>; 2] {
-        let [ordinary, _] = Commits::steps();
+    fn steps(&self) -> [Vec<Step>; 2] {
+        let [ordinary, _] = Commits.steps();
         [ordinary, vec![Step::Reconnect, Step::Rewind]]
     }
 

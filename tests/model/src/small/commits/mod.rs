@@ -147,7 +147,7 @@ impl Protocol for Commits {
         }
     }
 
-    fn steps() -> [Vec<Step>; 2] {
+    fn steps(&self) -> [Vec<Step>; 2] {
         use Step::*;
         let mut ordinary = vec![Send, Hear, Expire, Check];
         let mut faults = vec![Reconnect, Crash, LoseAnswer, Restart, GiveUp, ExpireEarly];

@@ -123,7 +123,7 @@ impl Protocol for Objects {
         state
     }
 
-    fn steps() -> [Vec<Step>; 2] {
+    fn steps(&self) -> [Vec<Step>; 2] {
         use Step::*;
         let uploads = [Put(Stored::Sound), Commit(0), Commit(1), Change, Free];
         let others = [

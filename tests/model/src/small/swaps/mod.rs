@@ -100,7 +100,7 @@ impl Protocol for Swaps {
         }
     }
 
-    fn steps() -> [Vec<Step>; 2] {
+    fn steps(&self) -> [Vec<Step>; 2] {
         use Step::*;
         let uploads = [Put(0), Put(1), Put(2), Put(3), ProposeCommit, ApplyCommit];
         let others = [Build, ProposeCompaction, ApplyCompaction, PutBackup];
