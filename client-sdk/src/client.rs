@@ -103,7 +103,7 @@ impl Client {
                 .map_err(with_remedy)
                 .map_err(Error::during("connect to a router"))?;
         } else {
-            client.admin().cluster_time().await?;
+            client.operator().cluster_time().await?;
         }
         Ok(client)
     }

@@ -1,9 +1,9 @@
 //! The Rust client of Seamlog, a distributed log.
 //!
 //! Start with a [`Client`]: [`Client::producer`] writes, [`Client::consumer`] reads, and
-//! [`Client::admin`] manages topics and access. The client reconnects after
-//! failures. Its errors ([`SendError`], [`ConsumeError`], [`Error`]) name the cause and say whether
-//! a write may have taken effect.
+//! [`Client::admin`] manages topics and access. The client reconnects after failures. Its errors
+//! ([`SendError`], [`ConsumeError`], [`Error`]) name the cause and say whether a write may have
+//! taken effect.
 //!
 //! In the examples, `client` is a [`Client`], and `topic` names a topic whose only range holds the
 //! values `a`, `b` and `c`. The crate's folder `examples` has whole programs.
@@ -47,7 +47,8 @@ pub use consumer::{BatchConsumer, ConsumedBatch, Consumer, ConsumerBuilder, Read
 pub use error::{ConsumeError, Error, GroupAdminError, RequestError};
 pub use group::{
     Assignment, GroupConsumer, GroupConsumerBuilder, GroupEvent, GroupInfo, GroupMember,
-    GroupRange, GroupRecord, GroupTopic, Groups, OtherRange, ResetTo,
+    GroupRange, GroupRecord, GroupTopic, Groups, InputBatch, ManualAcks, ResetTo,
+    TransactionalConsumer,
 };
 pub use metrics::ClientMetrics;
 pub use modes::{Compression, Isolation};
@@ -57,7 +58,7 @@ pub use record::{Ack, ConsumedRecord};
 /// # seamlog::example::run(async |client, topic| {
 /// # let group = topic;
 /// let mut consumer = client.consumer(topic).group(group).build().await?;
-/// let _unacknowledged = futures::StreamExt::next(&mut consumer).await;
+/// let _unacknowledged = futures::StreamExt::next(&mut consumer.manual_acks()).await;
 /// assert!(matches!(consumer.close().await, Err(seamlog::CommitError::Unfinished { .. })));
 /// # Ok(()) });
 /// ```
@@ -68,7 +69,7 @@ pub use seamlog_sdk_core::group::CommitError;
 /// use seamlog::{ConsumeError, GroupError};
 ///
 /// let mut consumer = client.consumer(topic).group(group).build().await?;
-/// consumer.pause(0)?;
+/// consumer.pause(topic, 0)?;
 /// client.groups().delete(group, true).await?;
 /// let end = consumer.next().await;
 /// assert!(matches!(end, Some(Err(ConsumeError::Group(GroupError::Deleted { .. })))));

@@ -55,7 +55,8 @@ pub enum ErrorCode {
         /// The end of the offsets that may be affected. `None` if the newest ones may be.
         end: Option<Offset>,
     },
-    /// The request does not fit the state of its producer's transaction.
+    /// The request does not fit the state of its producer's transaction. For example, the group
+    /// has given the ranges of the transaction's input to another member.
     TransactionState,
 }
 

@@ -12,7 +12,7 @@ mod topic;
 pub use builder::{ConsumerBuilder, ReadFrom};
 pub(crate) use seek::{high_watermark, resolve};
 pub(crate) use start::Start;
-pub(crate) use topic::TopicReader;
+pub(crate) use topic::{TopicReader, TopicSource};
 
 use crate::error::ConsumeError;
 use crate::record::ConsumedRecord;

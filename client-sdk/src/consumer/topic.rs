@@ -3,7 +3,7 @@
 use super::control::Positions;
 use super::range::{RangeReader, ReadEvent};
 use super::{BatchCursor, ConsumerBuilder, ReadFrom, Start};
-use crate::client::Offsets;
+use crate::client::{Client, Offsets};
 use crate::connection::RouterConnector;
 use crate::error::{ConsumeError, Error, require, require_range};
 use crate::metrics::Counters;
@@ -136,26 +136,39 @@ impl TopicReader {
         connector.connect(request_timeout).await.map_err(failed())?;
         let found = query::find_topic(client, &settings.topic).await?;
         require_range(&settings.topic, settings.range.unwrap_or(0), found.ranges)?;
-        Ok(TopicReader {
-            source: Arc::new(TopicSource {
-                connector,
-                client_connector: Arc::clone(shared),
-                clock: client.inner.clock,
-                topic: settings.topic.as_str().into(),
-                found,
-                follow: settings.follow,
-                isolation: settings.isolation,
-                decode,
-                request_timeout,
-                counters: Arc::clone(&client.inner.counters),
-            }),
+        Ok(TopicReader::new(TopicSource {
+            connector,
+            client_connector: Arc::clone(shared),
+            clock: client.inner.clock,
+            topic: settings.topic.as_str().into(),
+            found,
+            follow: settings.follow,
+            isolation: settings.isolation,
+            decode,
+            request_timeout,
+            counters: Arc::clone(&client.inner.counters),
+        }))
+    }
+
+    /// Returns a reader of another topic, with the same connection and settings. Adds no range.
+    pub async fn beside(&self, client: &Client, topic: &str) -> Result<Self, Error> {
+        Ok(TopicReader::new(TopicSource {
+            topic: topic.into(),
+            found: query::find_topic(client, topic).await?,
+            ..TopicSource::clone(&self.source)
+        }))
+    }
+
+    fn new(source: TopicSource) -> Self {
+        TopicReader {
+            range_count: source.found.ranges,
+            source: Arc::new(source),
             ranges: Mutex::default(),
             aborts: BTreeMap::new(),
             positions: Positions::default(),
-            range_count: found.ranges,
             growth: None,
             runtime: None,
-        })
+        }
     }
 
     /// Adds the range with this index. The next poll awaits `start` and reads from there. An error
@@ -240,7 +253,7 @@ impl TopicReader {
         {
             // A poll of those timers would panic.
             let detail = "the consumer's runtime shut down; build a new consumer";
-            let error = WireError::refused(ErrorCode::Unavailable, detail);
+            let error = WireError::refused(ErrorCode::Unavailable, detail).into();
             let range = self.aborts.keys().next().copied().unwrap_or(0);
             self.stop();
             return Poll::Ready(Some(Err(ConsumeError::Refused { range, error })));

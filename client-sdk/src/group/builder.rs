@@ -247,7 +247,12 @@ impl GroupConsumerBuilder {
             commit_deadline_us: micros(self.commit_timeout),
         };
         let (requests, inbox) = mpsc::channel(QUEUED_REQUESTS);
-        thread::spawn(MemberLoop::run(client, settings, Arc::clone(&shared), inbox));
+        thread::spawn(MemberLoop::run(
+            client,
+            settings,
+            Arc::clone(&shared),
+            inbox,
+        ));
         Ok(GroupConsumer {
             feed,
             shared,

@@ -111,6 +111,7 @@ impl Groups {
                 label: member.label,
                 session_timeout_ms: member.session_timeout_ms,
                 topics: member.topics,
+                last_seen: member.last_seen,
             });
         }
         for topic in view.topics.keys() {

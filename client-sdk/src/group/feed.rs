@@ -56,7 +56,11 @@ pub struct Feed {
 
 impl Feed {
     /// Pins `from` in all ranges, because the member may get any of them later.
-    pub async fn start(shared: Arc<MemberShared>, readers: Vec<TopicReader>, from: ReadFrom) -> Self {
+    pub async fn start(
+        shared: Arc<MemberShared>,
+        readers: Vec<TopicReader>,
+        from: ReadFrom,
+    ) -> Self {
         let mut starts = BTreeMap::new();
         for TopicReader { source, .. } in &readers {
             let (topic, all) = (source.found.id, 0..source.found.ranges);
@@ -93,9 +97,9 @@ impl Feed {
 
     pub fn source_of(&self, topic: &str) -> Result<&Arc<TopicSource>, Error> {
         let mut sources = self.readers.values().map(|it| &it.source);
-        sources.find(|it| &*it.topic == topic).ok_or_else(|| {
-            Error::Setting(format!("the member does not read the topic {topic:?}"))
-        })
+        sources
+            .find(|it| &*it.topic == topic)
+            .ok_or_else(|| Error::Setting(format!("the member does not read the topic {topic:?}")))
     }
 
     pub fn topic_of(&self, key: RangeKey) -> String {

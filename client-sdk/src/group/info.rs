@@ -16,6 +16,10 @@ pub struct GroupMember {
     pub session_timeout_ms: u64,
     /// The names of the topics that the member consumes.
     pub topics: Vec<String>,
+    /// Where the group's log has the member's latest heartbeat or commit. While the member runs,
+    /// this rises at least once in each session timeout. `None` for a classic Kafka member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_seen: Option<Offset>,
 }
 
 /// A group's progress in one range.

@@ -91,7 +91,8 @@ impl fmt::Debug for GroupConsumer {
         write!(
             f,
             "GroupConsumer({:?}, {:?})",
-            self.feed.readers.values(), self.shared.group
+            self.feed.readers.values(),
+            self.shared.group
         )
     }
 }
@@ -170,7 +171,8 @@ impl GroupConsumer {
         let unfinished = positions
             .into_iter()
             .filter(|(_, at)| at.processed() < at.delivered);
-        let named = unfinished.map(|(key, at)| (self.feed.topic_of(key), key.range, at.processed()));
+        let named =
+            unfinished.map(|(key, at)| (self.feed.topic_of(key), key.range, at.processed()));
         let oldest = Vec::from_iter(named);
         let committed = if self.auto_commits {
             self.commit().await

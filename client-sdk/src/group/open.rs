@@ -49,7 +49,7 @@ fn explain_old_router(mut error: Error) -> Error {
         && source.code == ErrorCode::InvalidArgument
         && source.detail.contains("is malformed")
     {
-        source.code = ErrorCode::Fenced;
+        source.code = ErrorCode::Unavailable;
         source.detail = "the router runs release 0.3.0, which has no such groups; upgrade the \
                          cluster, and run `seam cluster finish-upgrade`"
             .to_owned();

@@ -122,7 +122,8 @@ impl Ownership {
         let committed = |range: &RangeKey| Some((*range, member.committed(*range)?));
         self.committed = self.ranges.keys().filter_map(committed).collect();
         let topics = member.settings().topics.iter();
-        self.range_counts.extend(topics.map(|it| (it.id, it.ranges)));
+        self.range_counts
+            .extend(topics.map(|it| (it.id, it.ranges)));
         self.awaits_progress = member.awaits_progress();
         self.status.waiting = member.awaited();
         self.status.joined = member.is_joined();

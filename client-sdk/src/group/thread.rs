@@ -22,7 +22,7 @@ static RUNTIME: LazyLock<Handle> = LazyLock::new(|| {
 
 /// Runs `task` on the thread. A simulation has only the current one.
 pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
-    runtime().spawn(seamlog_work::task(task))
+    runtime().spawn(task)
 }
 
 fn runtime() -> Handle {

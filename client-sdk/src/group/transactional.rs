@@ -25,7 +25,8 @@ use std::fmt;
 /// application just takes the next batch.
 ///
 /// A range that must move waits for its open batch, at most for `release_patience`. After that, or
-/// after an eviction, the commit fails with [`Fenced`](crate::ErrorCode::Fenced).
+/// after an eviction, the commit fails with
+/// [`TransactionState`](crate::ErrorCode::TransactionState).
 ///
 /// ```
 /// # seamlog::example::run(async |client, topic| {

@@ -2,6 +2,7 @@
 
 mod additions;
 mod admin;
+mod consumed;
 mod open;
 mod producer;
 

@@ -4,6 +4,7 @@
 use super::additions::Additions;
 use super::{TransactionalProducer, add, change};
 use crate::error::require_range;
+use crate::group::Consumed;
 use crate::{Error, Producer, Record, SendError, SendHandle};
 use futures::TryFutureExt;
 use futures::future::{try_join, try_join_all};
@@ -16,7 +17,9 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug)]
 #[must_use = "a dropped transaction aborts"]
 pub struct Transaction<'p> {
-    owner: &'p mut TransactionalProducer,
+    pub(super) owner: &'p mut TransactionalProducer,
+    /// The batch of a group member that the commit also commits.
+    pub(super) consumed: Option<Consumed<'p>>,
     /// The indices of the ranges that `additions` has got, by topic.
     added: BTreeMap<String, BTreeSet<u32>>,
     /// `None` before the first record.
@@ -31,6 +34,7 @@ impl<'p> Transaction<'p> {
     pub(super) fn new(owner: &'p mut TransactionalProducer) -> Self {
         Transaction {
             owner,
+            consumed: None,
             added: BTreeMap::new(),
             additions: None,
             offsets: BTreeMap::new(),
@@ -64,6 +68,7 @@ impl<'p> Transaction<'p> {
     /// Makes the commit also set the offsets of `group` in ranges of `topic`. Each is the offset
     /// after the last processed record. The group must have no members: the transactional id
     /// fences the consumer, which reads [`TransactionalProducer::committed_offsets`] at its start.
+    /// A group's members use [`TransactionalProducer::begin_with`].
     pub fn commit_offsets(
         &mut self,
         group: &str,
@@ -83,7 +88,7 @@ impl<'p> Transaction<'p> {
     pub async fn commit(mut self) -> Result<(), Error> {
         self.enter()?;
         self.offsets.retain(|_, of_topic| !of_topic.is_empty());
-        self.owner.must_abort |= !self.offsets.is_empty();
+        self.owner.must_abort |= !self.offsets.is_empty() || self.consumed.is_some();
         let what = format!("commit a transaction of {:?}", self.owner.name().id);
         let flushes = Vec::from_iter(self.owner.producers.values().map(Producer::flush));
         let flushes = try_join_all(flushes).map_err(|error| not_written(&what, &error.last));
@@ -93,13 +98,17 @@ impl<'p> Transaction<'p> {
             if let Some(additions) = additions {
                 additions.finish().await;
             }
-            self.send_offsets().await
+            self.send_offsets().await?;
+            self.send_consumed().await
         };
         try_join(flushes, offsets).await?;
         if self.owner.must_abort {
             let request = TxnRequest::Commit(self.owner.name());
             change(self.owner.client(), &what, request).await?;
             self.owner.must_abort = false;
+        }
+        if let Some(consumed) = self.consumed.take() {
+            consumed.finish();
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ use crate::error::require_in;
 use crate::group::thread;
 use crate::{Client, Compression, Error, Producer};
 use parking_lot::Mutex;
+use seamlog_transport::net::IS_SIMULATED;
 use seamlog_wire::Offset;
 use seamlog_wire::txn::{Instance, TransactionName, TxnAnswer, TxnRequest};
 use std::collections::BTreeMap;
@@ -236,7 +237,7 @@ impl TransactionalProducer {
         let instance = self.instance;
         let (running, ended) = mpsc::channel();
         self.aborting = Some(Mutex::new(ended));
-        thread::RUNTIME.spawn(seamlog_work::task(async move {
+        thread::spawn(seamlog_work::task(async move {
             let abort = async {
                 settings.client = thread::client_for(&settings.client, ABORT_PING_MS)?;
                 settings.init(Some(instance)).await
@@ -254,6 +255,8 @@ impl Drop for TransactionalProducer {
         // The application may have leaked its transaction.
         self.abort_soon();
         if let Some(ended) = self.aborting.take().filter(|_| self.must_abort)
+            // In a simulation, the abort needs this thread.
+            && !IS_SIMULATED
             && ended.into_inner().recv_timeout(DROP_WAIT) == Err(mpsc::RecvTimeoutError::Timeout)
         {
             let id = &self.settings.id;

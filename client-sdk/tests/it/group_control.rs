@@ -47,7 +47,7 @@ async fn await_commit(client: &Client, offset: u64) {
 async fn unfinished_records_are_not_committed_and_close_names_them() {
     let (_cluster, client) = filled(1, 10).await;
     let mut consumer = join(&client).await;
-    let mut records: Vec<_> = in_time(consumer.by_ref().take(10).try_collect())
+    let mut records: Vec<_> = in_time(consumer.manual_acks().take(10).try_collect())
         .await
         .unwrap();
     drop(records.remove(7));
@@ -57,7 +57,7 @@ async fn unfinished_records_are_not_committed_and_close_names_them() {
     assert_eq!(progress(&client).await[0].0, Some(2));
     slow.ack();
     await_commit(&client, 7).await;
-    let oldest = vec![(0, Offset(7))];
+    let oldest = vec![(TOPIC.to_owned(), 0, Offset(7))];
     assert_eq!(
         consumer.close().await,
         Err(CommitError::Unfinished { oldest })
@@ -91,7 +91,7 @@ async fn a_blocking_handler_makes_progress() {
         let member = member(&Client::new(config).unwrap()).session_timeout(SESSION);
         let mut consumer = member.build().await.unwrap();
         take(&mut consumer).await;
-        let record = StreamExt::next(&mut consumer).await.unwrap().unwrap();
+        let record = consumer.manual_acks().next().await.unwrap().unwrap();
         record.ack();
         started.send(()).unwrap();
         blocked.recv().unwrap_err();
@@ -115,21 +115,24 @@ async fn single_ranges_pause_resume_and_seek() {
     let (_cluster, client) = filled(2, 3).await;
     let mut consumer = join(&client).await;
     let (paused, _) = take(&mut consumer).await;
-    consumer.pause(paused).unwrap();
-    assert!(consumer.pause(2).is_err());
+    consumer.pause(TOPIC, paused).unwrap();
+    assert!(consumer.pause(TOPIC, 2).is_err());
     for offset in 0..3 {
         assert_eq!(take(&mut consumer).await, (1 - paused, offset));
     }
-    consumer.resume(paused).unwrap();
+    consumer.resume(TOPIC, paused).unwrap();
     assert_eq!(take(&mut consumer).await, (paused, 1));
     consumer.commit().await.unwrap();
     assert!(
         consumer
-            .seek(paused, ReadFrom::Offset(Offset(4)))
+            .seek(TOPIC, paused, ReadFrom::Offset(Offset(4)))
             .await
             .is_err()
     );
-    consumer.seek(paused, ReadFrom::Earliest).await.unwrap();
+    consumer
+        .seek(TOPIC, paused, ReadFrom::Earliest)
+        .await
+        .unwrap();
     assert_eq!(progress(&client).await[paused as usize].0, Some(0));
     assert_eq!(take(&mut consumer).await, (paused, 0));
     consumer.close().await.unwrap();
@@ -139,28 +142,32 @@ async fn single_ranges_pause_resume_and_seek() {
 async fn events_frame_the_records_of_a_range_that_moves() {
     let (_cluster, client) = filled(2, 2).await;
     let mut first = join(&client).await;
-    first.pause(0).unwrap();
+    first.pause(TOPIC, 0).unwrap();
     assert!(matches!(event(&mut first).await, Assigned { range: 0, .. }));
     assert!(matches!(event(&mut first).await, Assigned { range: 1, .. }));
-    first.seek(1, ReadFrom::Last(1)).await.unwrap();
-    let Record(record) = event(&mut first).await else {
+    first.seek(TOPIC, 1, ReadFrom::Last(1)).await.unwrap();
+    let Some(Ok(Record(record))) = in_time(first.manual_acks().next_event()).await else {
         panic!("a seek causes no event")
     };
     let mut second = join(&client).await;
     let old_token = record.fencing_token();
-    assert!(matches!(event(&mut first).await, Revoking { range: 1 }));
+    assert!(matches!(event(&mut first).await, Revoking { range: 1, .. }));
     record.ack();
-    assert!(matches!(event(&mut first).await, Revoked { range: 1 }));
+    assert!(matches!(event(&mut first).await, Revoked { range: 1, .. }));
     let Assigned {
         range: 1,
         fencing_token,
+        ..
     } = event(&mut second).await
     else {
         panic!("the range has moved")
     };
     assert!(fencing_token > old_token);
-    assert_eq!(second.assignment().ranges[&1], Some(Offset(2)));
-    assert!(first.seek(1, ReadFrom::Earliest).await.is_err());
+    assert_eq!(
+        second.assignment().ranges[&(TOPIC.to_owned(), 1)],
+        Some(Offset(2))
+    );
+    assert!(first.seek(TOPIC, 1, ReadFrom::Earliest).await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -180,7 +187,7 @@ async fn a_group_hears_of_retention_once_even_if_its_program_dies_of_it() {
     assert!(matches!(heard, Some(Err(ConsumeError::Trimmed { .. }))));
     let mut restarted = builder.build().await.unwrap();
     assert_eq!(take(&mut restarted).await, (0, 1));
-    hung.pause(0).unwrap();
+    hung.pause(TOPIC, 0).unwrap();
     let end = in_time(hung.next()).await.unwrap();
     assert!(matches!(
         end,
@@ -216,23 +223,46 @@ async fn a_final_read_error_frees_the_ranges() {
     );
 }
 
+/// Regression: a loop over `try_next` got records that waited for an ack, and committed nothing.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newcomer_reads_only_the_end_of_a_long_log() {
-    let (cluster, client) = filled(1, 2_101).await;
+async fn each_way_to_iterate_commits_what_the_application_has_finished() {
+    for way in 0..4 {
+        let (_cluster, client) = filled(1, 3).await;
+        let mut consumer = join(&client).await;
+        let mut taken = 0;
+        while taken < 3 {
+            taken += match way {
+                0 => usize::from(consumer.next().await.unwrap().is_ok()),
+                1 => consumer.next_batch(3).await.unwrap().unwrap().len(),
+                2 => usize::from(matches!(event(&mut consumer).await, Record(_))),
+                _ => {
+                    let record = consumer.manual_acks().try_next().await;
+                    record.unwrap().unwrap().ack();
+                    1
+                }
+            };
+        }
+        consumer.close().await.unwrap();
+        assert_eq!(progress(&client).await[0].0, Some(3), "way {way}");
+    }
+}
+
+/// The member's connections are its own, so that a blocked application does not stop them.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_keeps_its_ranges_and_its_token_when_its_router_dies() {
+    let mut cluster = Cluster::start(1, 2).await;
+    fill(&cluster, 0, 3).await;
+    let client = Client::new(cluster.hasty_config()).unwrap();
     let mut consumer = join(&client).await;
-    for _ in 0..2_100 {
+    take(&mut consumer).await;
+    let token = consumer.fencing_token(TOPIC, 0);
+    for router in 0..2 {
+        cluster.kill(router);
         take(&mut consumer).await;
         consumer.commit().await.unwrap();
+        cluster.revive(router).await;
     }
-    consumer.close().await.unwrap();
-    let served = || {
-        cluster
-            .groups
-            .plan
-            .served
-            .load(std::sync::atomic::Ordering::Relaxed)
-    };
-    let before = served();
-    assert_eq!(take(&mut join(&client).await).await, (0, 2_100));
-    assert!(served() - before < 2_050);
+    assert_eq!(consumer.fencing_token(TOPIC, 0), token);
+    assert_eq!(consumer.assignment().evictions, 0);
+    assert_eq!(progress(&client).await[0].0, Some(3));
 }

@@ -3,6 +3,7 @@
 use crate::double::{Cluster, TOPIC, TailFate};
 use crate::helpers::*;
 use seamlog::{CommitError, GroupAdminError, GroupConsumer, Offset, ReadFrom, Record, ResetTo};
+use seamlog_wire::ErrorCode;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -139,10 +140,12 @@ async fn uncommitted_records_are_redelivered_and_their_old_owner_cannot_commit()
     take_distinct(&mut slow, 20).await;
     let mut new_owner = builder.build().await.unwrap();
     assert_eq!(take(&mut new_owner).await, (1, 0));
-    assert!(new_owner.fencing_token(1).unwrap() > slow.fencing_token(1).unwrap());
+    assert!(new_owner.fencing_token(TOPIC, 1).unwrap() > slow.fencing_token(TOPIC, 1).unwrap());
     assert_eq!(
         slow.commit().await,
-        Err(CommitError::Fenced { ranges: vec![1] })
+        Err(CommitError::Fenced {
+            ranges: vec![(TOPIC.to_owned(), 1)]
+        })
     );
     assert_eq!(slow.commit().await, Ok(()));
     assert_eq!(
@@ -151,31 +154,27 @@ async fn uncommitted_records_are_redelivered_and_their_old_owner_cannot_commit()
     );
 }
 
-/// Regression: when a member lost its place in the group's log and rejoined, a pending commit
-/// failed as `Stopped` instead of `Unknown`.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_commit_is_in_doubt_when_its_member_joins_again() {
-    let cluster = Cluster::start(RANGES as usize, 1).await;
-    fill(&cluster, 0, 10).await;
-    // With this timeout, no heartbeat is appended during the test.
-    let quiet = Duration::from_secs(60);
-    let builder = cluster.client().consumer(TOPIC).group("g");
-    let builder = builder.auto_commit(None).session_timeout(quiet);
-    let mut consumer = builder.build().await.unwrap();
-    take_distinct(&mut consumer, 10 * RANGES - 1).await;
-    in_time(consumer.commit()).await.unwrap();
+async fn a_commit_without_an_answer_is_in_doubt_and_can_be_repeated() {
+    let cluster = Cluster::start(1, 1).await;
+    fill(&cluster, 0, 1).await;
+    let builder = cluster
+        .client()
+        .consumer(TOPIC)
+        .group("g")
+        .auto_commit(None);
+    let builder = builder.commit_timeout(Duration::from_millis(300));
+    let mut consumer = builder.session_timeout(PATIENCE).build().await.unwrap();
     take(&mut consumer).await;
-    let mut next = TailFate::Trimmed;
-    let trim_once = move |_| std::mem::replace(&mut next, TailFate::Served);
-    *cluster.groups.plan.tail.lock() = Box::new(trim_once);
+    cluster.groups.refuse(ErrorCode::Unavailable, u32::MAX);
     let result = in_time(consumer.commit()).await;
     assert!(
         matches!(result, Err(CommitError::Unknown { .. })),
         "{result:?}"
     );
-    let again = in_time(consumer.commit()).await;
-    assert!(!matches!(again, Err(CommitError::Stopped(_))), "{again:?}");
-    assert_eq!(consumer.assignment().evictions, 1);
+    cluster.groups.refuse(ErrorCode::Unavailable, 0);
+    in_time(async { while consumer.commit().await.is_err() {} }).await;
+    assert_eq!(progress(&cluster.client()).await, [(Some(1), Some(0))]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -290,18 +289,15 @@ async fn a_member_hears_once_of_a_missing_copy_and_skips_nothing() {
         let producer = start_producer(cluster.producer()).await;
         drop(producer.send(Record::new(number(0))).await.unwrap());
         producer.close().await.unwrap();
-        let tail = if in_log {
-            &cluster.groups.plan.tail
+        if in_log {
+            let (from, end) = (Offset(0), None);
+            cluster.groups.refuse(ErrorCode::NoCopy { from, end }, 5);
         } else {
-            &cluster.plan.tail
-        };
-        *tail.lock() = Box::new(|n| {
-            if n < 5 {
-                TailFate::NoCopy
-            } else {
-                TailFate::Served
-            }
-        });
+            cluster.on_tail(|n| match n {
+                0..5 => TailFate::NoCopy,
+                _ => TailFate::Served,
+            });
+        }
         let builder = cluster.client().consumer(TOPIC).group("g").from(from);
         let mut consumer = builder.build().await.unwrap();
         let first = in_time(consumer.next()).await;

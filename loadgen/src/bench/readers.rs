@@ -126,7 +126,7 @@ async fn read(shared: Arc<Shared>, mut source: Source, topic: usize, reader: usi
                     offset: found.offset.0,
                     term: match &source {
                         Source::Consumer(_) => None,
-                        Source::Member(member) => member.fencing_token(found.range),
+                        Source::Member(member) => member.fencing_token(&found.topic, found.range),
                     },
                     record: record::decode(&value).map(with_key),
                 };

@@ -36,6 +36,9 @@ pub struct MemberView {
     /// The regular expression by which the member subscribes to further topics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pattern: Option<String>,
+    /// The offset of the member's latest entry, unless it uses Kafka's classic protocol.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_seen: Option<Offset>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +66,7 @@ impl GroupView {
             topics: it.topics.iter().cloned().collect(),
             assigned: Vec::new(),
             pattern: None,
+            last_seen: Some(it.last_seen),
         });
         let mut view = GroupView {
             name: group.name().map(str::to_owned),
@@ -87,6 +91,7 @@ impl GroupView {
                     topics: round.topics_of(member),
                     assigned,
                     pattern: None,
+                    last_seen: None,
                 });
             }
         }
@@ -122,6 +127,7 @@ impl GroupView {
                 topics: Vec::from_iter(BTreeSet::from_iter(topics.cloned())),
                 assigned: Vec::new(),
                 pattern: member.spec.pattern.clone(),
+                last_seen: Some(member.last_seen),
             });
         }
         let id_of = |key: MemberKey| membership.members()[&key].spec.id.clone();

@@ -192,7 +192,11 @@ impl World {
         if self.faults {
             self.inject_fault(at);
         }
-        let commits_itself = self.processes[at].member.settings().auto_commit_us.is_none();
+        let commits_itself = self.processes[at]
+            .member
+            .settings()
+            .auto_commit_us
+            .is_none();
         match self.random.below(20) {
             0..8 if !self.requests.is_empty() => {
                 let any = self.random.below(self.requests.len() as u64) as usize;

@@ -1,43 +1,102 @@
-//! The router double's answers about groups. It describes and resets them, and evicts nobody.
+//! The router double's groups. All routers share one real coordinator for each group, whose clock
+//! moves only at a request.
 
-use super::{GroupLogs, RangeLog};
+#[path = "../../../core/tests/group/router.rs"]
+mod coordinator;
+
+use super::TOPIC;
+use coordinator::{Router, append};
+use parking_lot::Mutex;
 use seamlog_group::admin::{GroupAction, GroupAnswer, GroupRequest};
-use seamlog_group::entry::GroupEntry;
+use seamlog_group::entry::Subscription;
+use seamlog_group::member::{MemberAction, MemberAnswer};
 use seamlog_group::state::Group;
 use seamlog_group::view::GroupView;
-use seamlog_wire::ProducerId;
-use seamlog_wire::batch::{BatchBuilder, Compression};
+use seamlog_transport::clock::Clock;
+use seamlog_wire::{ErrorCode, TopicId, WireError};
+use std::collections::BTreeMap;
+use tokio::sync::oneshot;
 
-pub fn answer(logs: &GroupLogs, request: &[u8]) -> GroupAnswer {
-    let request = GroupRequest::decode(request).unwrap();
-    let log = logs.log(&request.log.topic).unwrap();
-    let mut group = Group::default();
-    for value in log.values() {
-        let entry = GroupEntry::decode(&value).ok();
-        group.apply(group.next(), value.len(), entry.as_ref());
-    }
-    match request.action {
-        GroupAction::Describe => GroupAnswer::Described(GroupView::of(&group, &|_| true)),
-        GroupAction::Reset { reset, silence } => {
-            let busy = GroupAnswer::unless_idle(&group, Some(&reset.topic.topic), silence);
-            busy.filter(|_| !reset.force).unwrap_or_else(|| {
-                append(&log, &reset.entries(&group, 0).unwrap());
-                GroupAnswer::Reset
-            })
-        }
-        GroupAction::Delete { .. } | GroupAction::Member(_) => {
-            panic!("only a real router deletes a group")
-        }
-    }
+type Reply = oneshot::Sender<MemberAnswer>;
+
+pub struct Groups {
+    /// The one topic that members can read.
+    topic: Subscription,
+    clock: Clock,
+    /// The groups that clients have created, by the name of their log.
+    groups: Mutex<BTreeMap<String, (Group, Router<Reply>)>>,
+    /// The code with which routers refuse members' requests, and how many more.
+    refusals: Mutex<(ErrorCode, u32)>,
 }
 
-fn append(log: &RangeLog, entries: &[GroupEntry]) {
-    let stamp = (ProducerId(log.batch_count() as u64), 0, 0);
-    let mut batch = BatchBuilder::new(Compression::None, Some(stamp));
-    for entry in entries {
-        batch
-            .push(0, None, Some(entry.encode().as_slice()), &[])
-            .unwrap();
+impl Groups {
+    pub fn new(ranges: u32) -> Self {
+        let (topic, id) = (TOPIC.to_owned(), TopicId(1));
+        Groups {
+            topic: Subscription { topic, id, ranges },
+            clock: Clock::new(),
+            groups: Mutex::default(),
+            refusals: Mutex::new((ErrorCode::Unavailable, 0)),
+        }
     }
-    log.append(&batch.build().unwrap()).unwrap();
+
+    pub fn create(&self, log: String) {
+        let new = || (Group::default(), Router::new(self.topic.clone()));
+        self.groups.lock().entry(log).or_insert_with(new);
+    }
+
+    pub fn has(&self, log: &str) -> bool {
+        self.groups.lock().contains_key(log)
+    }
+
+    /// Makes the routers refuse the next `count` requests of members, except for watches.
+    pub fn refuse(&self, code: ErrorCode, count: u32) {
+        *self.refusals.lock() = (code, count);
+    }
+
+    pub async fn answer(&self, request: &[u8]) -> Result<GroupAnswer, WireError> {
+        let request = GroupRequest::decode(request).unwrap();
+        if let GroupAction::Member(member) = &request.action
+            && !matches!(member.action, MemberAction::Watch { .. })
+            && let (code, left @ 1..) = &mut *self.refusals.lock()
+        {
+            *left -= 1;
+            return Err(WireError::retry(*code, "on purpose"));
+        }
+        let (reply, answer) = oneshot::channel();
+        match self.serve(request, reply) {
+            Some(answer) => Ok(answer),
+            None => Ok(GroupAnswer::Member(answer.await.unwrap())),
+        }
+    }
+
+    /// Returns `None` for a member, which gets its answer through `reply`.
+    fn serve(&self, request: GroupRequest, reply: Reply) -> Option<GroupAnswer> {
+        let mut groups = self.groups.lock();
+        let (group, router) = groups.get_mut(&request.log.topic).unwrap();
+        let mut answers = Vec::new();
+        let answer = match request.action {
+            GroupAction::Describe => Some(GroupAnswer::Described(GroupView::of(group, &|_| true))),
+            GroupAction::Reset { reset, silence } => {
+                let busy = GroupAnswer::unless_idle(group, Some(&reset.topic.topic), silence);
+                busy.filter(|_| !reset.force).or_else(|| {
+                    for entry in reset.entries(group, 0).unwrap() {
+                        append(group, &entry);
+                    }
+                    Some(GroupAnswer::Reset)
+                })
+            }
+            GroupAction::Member(request) => {
+                let ended = router.take(group, request, reply);
+                answers.extend(ended.map(|watch| (watch, MemberAnswer::Done)));
+                None
+            }
+            GroupAction::Delete { .. } => panic!("only a real router deletes a group"),
+        };
+        answers.extend(router.run(self.clock.now(), group));
+        for (reply, answer) in answers {
+            drop(reply.send(answer));
+        }
+        answer
+    }
 }

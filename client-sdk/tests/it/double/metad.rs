@@ -1,6 +1,6 @@
 //! A metad double that knows [`TOPIC`] and the groups' logs, and gives fixed answers otherwise.
 
-use super::{FaultPlan, FaultPoint, GroupLogs, TOPIC};
+use super::{FaultPlan, FaultPoint, Groups, TOPIC};
 use seamlog_grpc::{self as rpc, admin_server::Admin};
 use seamlog_wire::admin::{
     AdminChange, AdminRequest, LogModel, RangeInfo, SegmentInfo, SegmentStatus, TopicInfo,
@@ -13,7 +13,7 @@ pub struct MetadDouble {
     /// The number of ranges of [`TOPIC`].
     pub ranges: u32,
     /// The consumer groups' logs, shared with the routers. `EnsureGroup` adds one.
-    pub groups: Arc<GroupLogs>,
+    pub groups: Arc<Groups>,
     /// Decides whether each call hangs, is delayed or fails.
     pub plan: Arc<FaultPlan>,
 }
@@ -81,7 +81,7 @@ impl Admin for MetadDouble {
             }
             AdminRequest::DescribeTopic(name) | AdminRequest::DescribeHeads(name) => {
                 let mut topic = self.topic(name.clone());
-                if self.groups.log(&name).is_some() {
+                if self.groups.has(&name) {
                     topic.config.ranges = 1;
                 } else if name != TOPIC {
                     return Err(Status::not_found(format!("no topic {name:?}")));
@@ -94,7 +94,7 @@ impl Admin for MetadDouble {
                 }
                 if needs.may_create {
                     let name = seamlog_group::log::topic_of(&needs.group);
-                    self.groups.logs.lock().entry(name).or_default();
+                    self.groups.create(name);
                 }
                 rpc::AdminMessage::pack(&())
             }

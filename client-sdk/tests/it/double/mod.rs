@@ -11,15 +11,14 @@ mod transactions;
 pub use plan::{Failure, Fate, FaultPlan, FaultPoint, TailFate};
 
 use crate::helpers::{in_time, peer};
+use groups::Groups;
 use log::RangeLog;
-use parking_lot::Mutex;
 use seamlog::{Client, ClientConfig, Peer, ProducerBuilder};
 use seamlog_grpc::admin_server::AdminServer;
 use seamlog_transport::grpc::{GrpcConfig, GrpcServer};
 use seamlog_transport::pki::DevCa;
 use seamlog_transport::quic::{self, EndpointError, QuicConfig};
 use seamlog_transport::{Role, TlsMaterial};
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -29,21 +28,6 @@ use tokio::time::sleep;
 /// The one user topic that the cluster has.
 pub const TOPIC: &str = "events";
 
-/// The logs of the consumer groups that clients have created.
-#[derive(Default)]
-pub struct GroupLogs {
-    /// The single range of each log, by topic name.
-    logs: Mutex<BTreeMap<String, Arc<RangeLog>>>,
-    /// The routers use this plan for the groups' logs, in place of the cluster's.
-    pub plan: Arc<FaultPlan>,
-}
-
-impl GroupLogs {
-    fn log(&self, topic: &str) -> Option<Arc<RangeLog>> {
-        self.logs.lock().get(topic).cloned()
-    }
-}
-
 pub struct Cluster {
     /// The CA that signed the certificates of the servers and of "client".
     pub ca: DevCa,
@@ -51,9 +35,9 @@ pub struct Cluster {
     pub dir: tempfile::TempDir,
     /// The logs of [`TOPIC`], by range index.
     pub ranges: Vec<Arc<RangeLog>>,
-    /// The faults and counters of metad and of all routers, except for the groups' logs.
+    /// The faults and counters of metad and of all routers.
     pub plan: Arc<FaultPlan>,
-    pub groups: Arc<GroupLogs>,
+    pub groups: Arc<Groups>,
     /// Each router's name and address, and its endpoint while it runs.
     routers: Vec<(Peer, Option<quinn::Endpoint>)>,
     pub metad: SocketAddr,
@@ -72,7 +56,8 @@ impl Cluster {
         let any_port = "127.0.0.1:0".parse().unwrap();
         let binding = GrpcServer::bind(any_port, &tls, GrpcConfig::default());
         let server = binding.await.unwrap();
-        let (groups, plan) = Default::default();
+        let groups = Arc::new(Groups::new(ranges as u32));
+        let plan = Arc::default();
         let routes = tonic::service::Routes::new(AdminServer::new(metad::MetadDouble {
             ranges: ranges as u32,
             groups: Arc::clone(&groups),

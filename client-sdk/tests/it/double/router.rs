@@ -1,6 +1,6 @@
 //! A router double that serves in-memory logs and fails as the [`FaultPlan`] says.
 
-use super::{Fate, FaultPlan, FaultPoint, GroupLogs, RangeLog, TOPIC, TailFate};
+use super::{Fate, FaultPlan, FaultPoint, Groups, RangeLog, TOPIC, TailFate};
 use bytes::Bytes;
 use quinn::{Connection, Endpoint};
 use seamlog_transport::quic::{self, Acceptor, Greeter};
@@ -18,8 +18,7 @@ pub struct RouterDouble {
     pub ranges: Vec<Arc<RangeLog>>,
     /// The faults and counters for [`TOPIC`], which all routers share.
     pub plan: Arc<FaultPlan>,
-    /// The consumer groups' logs, which have their own fault plan.
-    pub groups: Arc<GroupLogs>,
+    pub groups: Arc<Groups>,
 }
 
 impl RouterDouble {
@@ -62,7 +61,6 @@ impl RouterDouble {
 struct ServedStream {
     /// The stream's connection, which some faults close.
     connection: Connection,
-    /// The router's plan, or the groups' plan if the stream is for a group's log.
     plan: Arc<FaultPlan>,
     reader: FrameReader,
     sender: FrameSender<FromRouter>,
@@ -73,7 +71,10 @@ impl ServedStream {
         let first = self.reader.read::<ToRouter>().await.ok()??;
         let request = first.msg;
         if request == ToRouter::Group {
-            let answer = super::groups::answer(&router.groups, &first.payload).encode();
+            let answer = match router.groups.answer(&first.payload).await {
+                Ok(answer) => answer.encode(),
+                Err(error) => return self.refuse(error).await,
+            };
             let frame = Frame::new(FromRouter::AdminAnswer).payload(Bytes::from(answer));
             return self.sender.send(frame).await.ok();
         }
@@ -87,9 +88,9 @@ impl ServedStream {
         }
         if let ToRouter::FindTopic { topic } = &request {
             self.pass(FaultPoint::Offsets).await?;
-            let ranges = match router.groups.log(topic) {
-                Some(_) => Ok(1),
-                None => router.log(topic, 0).map(|_| router.ranges.len() as u32),
+            let ranges = match router.groups.has(topic) {
+                true => Ok(1),
+                false => router.log(topic, 0).map(|_| router.ranges.len() as u32),
             };
             let id = seamlog_wire::TopicId(1);
             return match ranges {
@@ -112,14 +113,7 @@ impl ServedStream {
         else {
             panic!("{request:?} does not open a stream")
         };
-        let group_log = router.groups.log(topic);
-        if group_log.is_some() {
-            self.plan = Arc::clone(&router.groups.plan);
-        }
-        match (
-            group_log.map_or_else(|| router.log(topic, *range_index), Ok),
-            request,
-        ) {
+        match (router.log(topic, *range_index), request) {
             (Err(error), _) => self.refuse(error).await,
             (Ok(log), ToRouter::ProduceOpen { .. }) => self.produce(&log).await,
             (Ok(log), ToRouter::TailOpen { from, follow, .. }) => {

@@ -43,9 +43,7 @@ async fn a_client_needs_only_a_router() {
     cluster.feed("produce events", "d\n");
     assert_eq!(cluster.seam("consume events"), "a\nb\nc\nd\n");
     settings.request_timeout_ms = 2_000;
-    let hasty = Client::new(settings)
-        .expect("valid settings")
-        .operator();
+    let hasty = Client::new(settings).expect("valid settings").operator();
     let error = hasty
         .delete_topic("other")
         .await

@@ -25,7 +25,11 @@ impl Member {
     }
 
     fn is_committed(&self, range: RangeKey, (term, offset): (u64, Offset)) -> bool {
-        let mut terms = self.owned.get(&range).into_iter().chain(self.ended.get(&range));
+        let mut terms = self
+            .owned
+            .get(&range)
+            .into_iter()
+            .chain(self.ended.get(&range));
         terms.any(|it| it.number == term && it.committed >= Some(offset))
     }
 

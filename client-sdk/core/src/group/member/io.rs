@@ -46,7 +46,10 @@ pub type Claims = BTreeMap<RangeKey, (u64, Offset)>;
 pub enum Call {
     Commit(Claims),
     /// Moves a range and its commit to the offset `to`.
-    Seek { range: RangeKey, to: Offset },
+    Seek {
+        range: RangeKey,
+        to: Offset,
+    },
 }
 
 /// An event for the member. It joins at its first step.

@@ -136,7 +136,12 @@ impl Machine for Member {
         let request_due = auto_due.into_iter().fold(self.heartbeat_due(), Tick::min);
         let request_due = self.link.busy_until(self.stepped_at).unwrap_or(request_due);
         let call_due = self.calls.front().map(|it| it.deadline);
-        let others = [call_due, self.close_by, self.drain_deadline(), self.watch_due()];
+        let others = [
+            call_due,
+            self.close_by,
+            self.drain_deadline(),
+            self.watch_due(),
+        ];
         Some(others.into_iter().flatten().fold(request_due, Tick::min))
     }
 }

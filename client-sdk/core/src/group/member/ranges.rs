@@ -36,7 +36,12 @@ impl Member {
     }
 
     /// Tells the shell to begin, revoke and end ranges, so that it has those of `assigned`.
-    pub(super) fn sync_ranges(&mut self, now: Tick, assigned: &[OwnedRange], out: &mut Vec<Effect>) {
+    pub(super) fn sync_ranges(
+        &mut self,
+        now: Tick,
+        assigned: &[OwnedRange],
+        out: &mut Vec<Effect>,
+    ) {
         let terms = BTreeMap::from_iter(assigned.iter().map(|it| (it.key, it.term)));
         let has_ended = |range: &RangeKey, term: &mut Term| terms.get(range) != Some(&term.number);
         for (range, term) in Vec::from_iter(self.owned.extract_if(.., has_ended)) {

@@ -115,7 +115,7 @@ impl Groups {
             | Refusal::ClassicMembers
             | Refusal::OldMembers => {
                 let why = "has taken these ranges from the member; abort the transaction";
-                (ErrorCode::Fenced, why.to_owned())
+                (ErrorCode::TransactionState, why.to_owned())
             }
         };
         let detail = format!("the group {group:?} {why}");

@@ -7,7 +7,6 @@ use crate::session;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use seam_hosts::application::Application;
-use seamlog::ClientConfig;
 use seamlog::unstable::policy::{
     AccessInfo, Acl, Operation, PolicyChange, ResourceType, draw_password, new_user,
 };

@@ -6,13 +6,13 @@
 //! behind a filter, as in `| jq | head`, so it tells every user of a pipe about `--peek`.
 
 use super::args::Consume;
+use super::group_end::GroupEnd;
 use crate::cmd::record_view::print;
 use crate::cmd::stdout_pipe::{drain, is_pipe, reader_gone};
 use crate::interrupt::Signals;
 use crate::output::Out;
 use anyhow::Result;
-use seamlog::{Assignment, Client, CommitError, ConsumedRecord, GroupConsumer, Offset};
-use std::ops::Range;
+use seamlog::{Client, CommitError, ConsumedRecord, GroupConsumer};
 use std::time::Duration;
 
 /// A pipe gets its first records one by one, so that `head` gets exactly its lines committed.
@@ -69,7 +69,7 @@ async fn show_all(
 ) -> Result<()> {
     let mut ends = Vec::new();
     if !asked.follow {
-        for range in 0..consumer.ranges() {
+        for range in 0..consumer.ranges(&asked.topic)? {
             let found = client.offsets(&asked.topic, range).await?;
             let end = if asked.uncommitted {
                 found.latest
@@ -79,6 +79,7 @@ async fn show_all(
             ends.push(found.earliest..end);
         }
     }
+    let mut end = GroupEnd::new(client, group, &asked.topic, ends);
     let mut printed = 0;
     let count = asked.count.unwrap_or(u64::MAX);
     let mut has_said = false;
@@ -111,12 +112,11 @@ async fn show_all(
         if asked.follow {
             continue;
         }
-        match unread_elsewhere(&consumer.assignment(), &ends) {
+        match end.unread_elsewhere(consumer).await? {
             None => {}
             Some((0, _)) => {
-                let is_early = asked
-                    .name_open_transactions(client, consumer.ranges())
-                    .await;
+                let ranges = consumer.ranges(&asked.topic)?;
+                let is_early = asked.name_open_transactions(client, ranges).await;
                 if printed == 0 && !is_early && !out.is_json() {
                     eprintln!("seam: 0 records: {group} has read all; --follow waits for more");
                 }
@@ -155,27 +155,4 @@ async fn show(batch: Vec<ConsumedRecord>, out: &mut Out) -> Result<u64> {
     }
     drain(out).await?;
     Ok(count)
-}
-
-/// Returns `None` until the member has read its own ranges up to `ends`, which is indexed by range.
-/// Then returns how many records other members have yet to commit, and whether all those are alive.
-fn unread_elsewhere(assignment: &Assignment, ends: &[Range<Offset>]) -> Option<(u64, bool)> {
-    let mut unread = 0;
-    let mut all_alive = true;
-    for (range, ends) in (0..).zip(ends) {
-        if let Some(other) = assignment.others.get(&range) {
-            let left = other
-                .committed
-                .unwrap_or_default()
-                .max(ends.start)
-                .until(ends.end);
-            unread += left;
-            all_alive &= left == 0 || other.owner_is_alive;
-        } else if *assignment.ranges.get(&range)? < Some(ends.end) {
-            return None;
-        }
-    }
-    assignment
-        .joined
-        .then_some((unread, all_alive && assignment.waiting == 0))
 }

@@ -2,6 +2,7 @@
 
 mod args;
 mod group;
+mod group_end;
 mod peek;
 
 pub use args::Consume;
