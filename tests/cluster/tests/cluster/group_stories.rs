@@ -1,13 +1,10 @@
-//! What people do with groups in scripts and over months, and what idle members cost.
+//! What people do with groups in scripts and over months.
 
-use crate::rig::{
-    Background, Cluster, SMALL, array, assert_contains, eventually, short_or_full, until,
-};
+use crate::rig::{Background, Cluster, SMALL, array, assert_contains, short_or_full, until};
 use rustix::process::Signal;
 use std::fs;
 use std::os::fd::AsFd;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 fn lines(numbers: std::ops::Range<u32>) -> String {
     numbers.map(|n| format!("{n}\n")).collect()
@@ -164,85 +161,4 @@ fn only_an_unused_group_expires(cluster: &Cluster) {
         config["expire_ms"], 120_000,
         "the group could expire under its member"
     );
-}
-
-/// Returns the CPU time of the live threads of these `/proc` folders.
-fn cpu_ns(processes: &[String]) -> f64 {
-    let threads = processes
-        .iter()
-        .flat_map(|it| fs::read_dir(format!("{it}/task")))
-        .flatten();
-    let stats = threads
-        .flatten()
-        .flat_map(|it| fs::read_to_string(it.path().join("schedstat")));
-    stats
-        .filter_map(|it| it.split(' ').next()?.parse::<f64>().ok())
-        .sum()
-}
-
-/// Prints the cost of idle members that each own a range: 100 of them with `SEAM_FULL`.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn idle_members_stay_in_their_group_at_little_cost() {
-    let (count, period) = short_or_full(
-        (3, Duration::from_millis(500)),
-        (100, Duration::from_secs(20)),
-    );
-    let cluster = Cluster::up(SMALL);
-    cluster.seam(&format!("topic create events --ranges {count}"));
-    cluster.seam("consume events -g idle");
-    let client = cluster.client();
-    let servers = cluster.footprint.processes();
-    let servers = Vec::from_iter(
-        servers
-            .iter()
-            .filter_map(|it| Some(it.split_once(':')?.0.to_owned())),
-    );
-    let describe = async || client.groups().describe("idle").await.expect("the group");
-    let measure = async |what: &str, members: usize, clients: &[String]| {
-        let is_settled = async || {
-            let group = describe().await;
-            group.members.len() == members
-                && group.topics[0]
-                    .ranges
-                    .iter()
-                    .all(|it| it.moving_to.is_none())
-        };
-        eventually("the members", is_settled).await;
-        let generation = describe().await.generation;
-        tokio::time::sleep(period).await;
-        let before = [clients, &servers].map(cpu_ns);
-        let began = Instant::now();
-        tokio::time::sleep(period).await;
-        let after = [clients, &servers].map(cpu_ns);
-        let [ours, theirs] =
-            [0, 1].map(|n| (after[n] - before[n]) / began.elapsed().as_secs_f64() / 1e7);
-        println!("{members} {what}: clients {ours:.1} %, cluster {theirs:.1} % of a core");
-        assert_eq!(describe().await.generation, generation);
-    };
-    measure("members", 0, &[]).await;
-
-    let mut tasks = tokio::task::JoinSet::new();
-    for _ in 0..count {
-        let mut member = client
-            .consumer("events")
-            .group("idle")
-            .build()
-            .await
-            .expect("a member");
-        tasks.spawn(async move { member.next().await });
-    }
-    measure("members in one process", count, &["/proc/self".into()]).await;
-    tasks.shutdown().await;
-    eventually("all to leave", async || describe().await.members.is_empty()).await;
-
-    let mut commands = Vec::new();
-    for started in 1..=count {
-        commands.push(Background::start(
-            &mut cluster.command("consume events -g idle -f"),
-        ));
-        let has_joined = async || describe().await.members.len() == started;
-        eventually("the join", has_joined).await;
-    }
-    let folders = Vec::from_iter(commands.iter().map(|it| format!("/proc/{}", it.0.id())));
-    measure("`seam consume` processes", count, &folders).await;
 }

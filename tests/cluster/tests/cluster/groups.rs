@@ -110,12 +110,18 @@ async fn assignments(topic: &Topic) -> BTreeSet<(String, u32, u64)> {
         };
         replay.take(&record).expect("entries");
         let group = replay.group().expect("from its first entry on");
-        let topic = group.topics().get(TOPIC);
-        for (range, share) in (0u32..).zip(topic.iter().flat_map(|topic| &topic.ownerships)) {
+        let stored = group.topics().get(TOPIC);
+        let ranges = group
+            .membership()
+            .topics()
+            .values()
+            .flat_map(|it| &it.ranges);
+        for (range, share) in (0u32..).zip(ranges) {
             let Some(owner) = share.owner else { continue };
             if terms.insert(range, (owner, share.term)) != Some((owner, share.term)) {
-                let label = group.members()[&owner].label.clone();
-                starts.insert((label, range, share.committed.unwrap_or_default().0));
+                let label = group.membership().members()[&owner].spec.label();
+                let committed = stored.and_then(|it| it.ownerships.get(range as usize)?.committed);
+                starts.insert((label, range, committed.unwrap_or_default().0));
             }
         }
     }

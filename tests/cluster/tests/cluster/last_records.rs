@@ -2,7 +2,8 @@
 
 use crate::rig::{Cluster, SMALL, TOPIC, eventually};
 use anyhow::Result;
-use seamlog::{Record, TopicConfig};
+use seamlog::Record;
+use seamlog::unstable::TopicConfig;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_records_skip_markers_and_aborted_records() -> Result<()> {

@@ -26,7 +26,8 @@ async fn running_clients_and_idle_groups_find_added_ranges() {
     assert_eq!(record.expect("no error").range, 2);
     let record = soon("a record", member.next()).await.expect("no end");
     assert_eq!(record.expect("no error").range, 2);
-    assert_eq!((alone.ranges(), member.ranges()), (3, 3));
+    assert_eq!(alone.ranges(), 3);
+    assert_eq!(member.ranges(TOPIC).expect("its topic"), 3);
     eventually("the producer to grow", async || producer.ranges() == 3).await;
     let handle = producer.send_to(1, Record::new("late")).await;
     assert_eq!(handle.expect("queued").await.expect("written").range, 1);

@@ -6,6 +6,7 @@
 //! The benchmark `upgrade` has the goal for the longest ack.
 
 use crate::rig::{Background, Cluster, assert_contains, text, until};
+use rustix::process::Signal;
 use seamlog_wire::codec::NEWEST_LEVEL;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
@@ -53,6 +54,37 @@ fn assert_all_run(cluster: &Cluster, programs: &Path) -> String {
     version
 }
 
+/// The group `billing` has read all of `notes`, with one member of the release in `old`.
+fn a_new_member_takes_the_group_over(cluster: &Cluster, old: &Path, mut old_member: Background) {
+    let [printed, said] = ["taken", "said"].map(|name| cluster.scratch().join(name));
+    let read = |file| fs::read_to_string(file).expect("readable");
+    let mut join = cluster.command("consume notes --follow --group billing");
+    join.stdout(fs::File::create(&printed).expect("created"));
+    let mut member = Background::start(join.stderr(fs::File::create(&said).expect("created")));
+    until("the new member to wait", || read(&said).contains("0.3.0"));
+    let has_no_lag = || {
+        let group = cluster.json("group describe billing");
+        group["topics"][0]["ranges"][0]["lag"] == 0
+    };
+    cluster.feed("produce notes", "for the old member\n");
+    until("the old member's commit", has_no_lag);
+    old_member.signal(Signal::TERM);
+    assert_eq!(old_member.exit_code(), Some(0));
+    cluster.feed("produce notes", "for the new member\n");
+    until("the new member's commit", has_no_lag);
+    assert_eq!(read(&printed), "for the new member\n");
+    member.signal(Signal::TERM);
+    assert_eq!(member.exit_code(), Some(0));
+
+    let mut late = cluster.program(old.join("seam"), "consume notes --group billing");
+    let late = late.output().expect("it runs");
+    assert!(!late.status.success(), "{late:?}");
+    let said = String::from_utf8_lossy(&late.stderr);
+    println!("A late member of the earlier release says: {said}");
+    assert_contains(&said, &["format 5", "update it"]);
+    seam(cluster, old, "group describe billing", "");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_lose_nothing_in_an_upgrade_or_on_the_way_back() {
     let cluster = Cluster::not_started();
@@ -70,6 +102,10 @@ async fn clients_lose_nothing_in_an_upgrade_or_on_the_way_back() {
     let seen = cluster.scratch().join("seen");
     let mut follow = cluster.program(old.join("seam"), "consume notes --follow");
     let _old_tail = Background::start(follow.stdout(fs::File::create(&seen).expect("created")));
+    let billed = cluster.scratch().join("billed");
+    let mut join = cluster.program(old.join("seam"), "consume notes --follow --group billing");
+    let old_member = Background::start(join.stdout(fs::File::create(&billed).expect("created")));
+    seam(&cluster, old, "consume notes --group both", "");
     let (topic, load) = cluster.load(RATE_PER_S, 2.0).await;
     load.progress(RATE_PER_S).await;
     load.take_longest_ack_ms();
@@ -104,16 +140,18 @@ async fn clients_lose_nothing_in_an_upgrade_or_on_the_way_back() {
                 load.progress(RATE_PER_S).await;
             }
         }
-        // Each build reads what the other wrote, and goes on from the other's commit.
+        // Each build reads what the other wrote, and sees the commits of the earlier one.
         for (writer, reader) in [(old, new), (new, old)] {
             let note = format!("{step} {}\n", notes.len());
             seam(&cluster, writer, "produce notes", &note);
-            assert_eq!(
-                seam(&cluster, reader, "consume notes --group both", ""),
-                note
-            );
+            let peeked = seam(&cluster, reader, "consume notes --group both --peek", "");
+            assert_eq!(peeked, note);
+            assert_eq!(seam(&cluster, old, "consume notes --group both", ""), note);
             seam(&cluster, reader, "status --wait 1m", "");
             notes += &note;
+        }
+        if level() != NEWEST_LEVEL.to_string() {
+            cluster.refuses("consume notes --group early", &["finish-upgrade"]);
         }
         load.progress(RATE_PER_S).await;
         let version = assert_all_run(&cluster, programs);
@@ -129,9 +167,13 @@ async fn clients_lose_nothing_in_an_upgrade_or_on_the_way_back() {
     }
     let sent = load.finish().await;
     topic.assert_continuous().await;
-    until("the earlier client's tail", || {
-        fs::read_to_string(&seen).is_ok_and(|all| all == notes)
+    until("the earlier client's tail and member", || {
+        let has_all = |file| fs::read_to_string(file).is_ok_and(|all| all == notes);
+        has_all(&seen) && has_all(&billed)
     });
+    if release.is_some() {
+        a_new_member_takes_the_group_over(&cluster, old, old_member);
+    }
     println!(
         "\n{table}{sent} records were acked, and read once and in order; no client saw an error"
     );

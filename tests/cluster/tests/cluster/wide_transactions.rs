@@ -2,7 +2,8 @@
 
 use crate::rig::{Cluster, SMALL, eventually};
 use anyhow::Result;
-use seamlog::{Record, TopicConfig};
+use seamlog::Record;
+use seamlog::unstable::TopicConfig;
 
 const TOPICS: [&str; 2] = ["left", "right"];
 const RANGES: u32 = 16;
