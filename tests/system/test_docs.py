@@ -104,6 +104,16 @@ def test_exactly_once_reads_on_behind_deleted_records():
     until("its copy", lambda: "LAST" in values_in("example-capitals"))
 
 
+@pytest.mark.reads("client-sdk")
+@pytest.mark.usefixtures("example_cluster")
+def test_a_transactional_worker_copies_each_order():
+    """The suite `cluster` runs three of them under faults."""
+    run(BIN / "seam", "topic", "create", "example-shouts")
+    shouts = sorted(it.upper() for it in values_in("example-orders"))
+    with Background("worker", BIN / "examples" / "exactly_once_group", "only") as worker:
+        worker.until("all copies", lambda: sorted(values_in("example-shouts")) == shouts)
+
+
 @pytest.mark.short
 @pytest.mark.reads("client-sdk", "README.md", "docs/guides")
 @pytest.mark.usefixtures("example_cluster")

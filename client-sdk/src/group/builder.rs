@@ -202,7 +202,7 @@ impl GroupConsumerBuilder {
     ///
     /// # Errors
     /// Fails if a setting is invalid, a topic is unknown, the client may not read the group, the
-    /// cluster or the group's log is unreachable, or the cluster's upgrade from 0.3.0 is unfinished.
+    /// cluster or the group's log is unreachable, or the upgrade from 0.3.0 is unfinished.
     pub async fn build(mut self) -> Result<GroupConsumer, Error> {
         self.validate()?;
         // With this interval the member leaves a dead router before its lease ends.

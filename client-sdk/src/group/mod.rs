@@ -1,4 +1,4 @@
-//! The group consumer. Members of a group share their topics' ranges and resume at committed offsets.
+//! The group consumer. A group's members share their topics' ranges, and resume at its commits.
 
 mod admin;
 mod builder;

@@ -4,7 +4,7 @@
 //! auto commit never passes them, and a hand-over waits for them. After any other end of a batch
 //! the member releases the batch's ranges and acquires them again. Nobody acquires a range while a
 //! transaction has an offset in it, so reading goes on at the right record even after an unknown
-//! outcome. The new term also fences the old transaction's offsets, should they still be on the way.
+//! outcome. The new term also fences the old transaction's offsets, if they are still on the way.
 
 use super::ownership::MemberShared;
 use super::{Assignment, GroupConsumer};

@@ -2,8 +2,10 @@
 
 use crate::double::{Cluster, TOPIC};
 use crate::helpers::*;
+use seamlog::{Admin, GroupConsumer, GroupConsumerBuilder, GroupEvent, GroupRecord, Groups};
 use seamlog::{BatchConsumer, Client, ClientConfig, ClientConfigBuilder, ConsumedRecord, Consumer};
 use seamlog::{ConsumerBuilder, Producer, ProducerBuilder, ReadFrom, Record, SendHandle};
+use seamlog::{InputBatch, ManualAcks, TransactionalConsumer};
 use seamlog::{Transaction, TransactionalBuilder, TransactionalProducer};
 use std::fmt::Debug;
 
@@ -20,6 +22,9 @@ const _: () = {
     )>();
     is_shareable::<(Consumer, BatchConsumer, SendHandle)>();
     is_shareable::<(TransactionalProducer, Transaction<'_>)>();
+    is_cloneable::<(GroupConsumerBuilder, Groups, Admin)>();
+    is_shareable::<(GroupConsumer, ManualAcks<'_>, GroupRecord, GroupEvent)>();
+    is_shareable::<(TransactionalConsumer, InputBatch<'_>)>();
 };
 
 /// `tokio::spawn` also proves that each of these futures is `Send`.

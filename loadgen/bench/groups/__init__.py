@@ -1,0 +1,1 @@
+"""The benchmarks of consumer groups, and of the SDK beside librdkafka."""

@@ -41,7 +41,8 @@ def sdk_speed(records):
         # The count of the work, and the seconds of the SDK and of librdkafka.
         taken = {
             "writes": (records, sdk.call(f"write sdk {records}"),
-                       rdkafka_s(cluster, "rdkafka", records, r"(\d+) delivered", "-P", "-s", 1024)),
+                       rdkafka_s(cluster, "rdkafka", records, r"(\d+) delivered", "-P",
+                                 "-s", 1024)),
             "reads": (records, sdk.call(f"read rdkafka {records}"),
                       rdkafka_s(cluster, "rdkafka", records, r"(\d+) messages .* consumed", "-C",
                                 "-o", "beginning", "-X", "fetch.queue.backoff.ms=10", *partitions)),

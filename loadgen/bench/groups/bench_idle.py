@@ -29,7 +29,7 @@ def idle_members(seconds):
 
         def owners():
             [topic] = cluster.json("group describe idle")["topics"]
-            return {it["owner"] for it in topic["ranges"] if not it["next_owner"]} - {None}
+            return {it["owner"] for it in topic["ranges"] if not it["moving_to"]} - {None}
 
         def grow(old, new):
             driver.call(f"join idle {new - old}")

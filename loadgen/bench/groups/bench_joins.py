@@ -73,8 +73,8 @@ def one_join(driver, seen, topic, members, ranges):
     assert len(moved) == ranges // (members + 1), f"too many ranges have moved: {moved}"
     stay = set(range(ranges)) - set(moved)
     driver.call("leave")
-    return (seen.longest_delay_ms(stay, start, end), seen.longest_delay_ms(stay, end, 2 * end - start),
-            1000 * max(moved.values()))
+    return (seen.longest_delay_ms(stay, start, end),
+            seen.longest_delay_ms(stay, end, 2 * end - start), 1000 * max(moved.values()))
 
 
 @benchmark(minutes=10, runs=1, needs=["kafka"], pairs=False,
@@ -92,7 +92,8 @@ def group_joins(members, joins, systems):
     for system in systems:
         with contextlib.ExitStack() as stack:
             if system == "kafka":
-                bootstrap = stack.enter_context(brokers.running(settings="default.replication.factor=3\n"))
+                kafka = brokers.running(settings="default.replication.factor=3\n")
+                bootstrap = stack.enter_context(kafka)
             else:
                 bootstrap = stack.enter_context(Cluster("--metad 3 --segd 3 --router 3")).bootstrap
             topic = new_topic(bootstrap, "joins", ranges)

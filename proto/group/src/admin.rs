@@ -132,7 +132,7 @@ impl Reset {
 }
 
 impl Silence {
-    /// Returns an eviction for each member of the SDK that was silent for its whole session timeout.
+    /// Returns an eviction for each member of the SDK that was silent for its session timeout.
     pub fn evictions(self, group: &Group) -> Vec<GroupEntry> {
         let mut evictions = Vec::new();
         for (&member, info) in group.members() {

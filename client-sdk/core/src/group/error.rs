@@ -5,8 +5,8 @@
 use seamlog_wire::Offset;
 use thiserror::Error;
 
-/// Why a group member has stopped or, with `NoCopy` and `OldMembers`, has to wait. A member survives
-/// evictions and broken connections.
+/// Why a group member has stopped or, with `NoCopy` and `OldMembers`, has to wait. A member
+/// survives evictions and broken connections.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum GroupError {

@@ -1,13 +1,10 @@
-//! The real coordinator, with as little of a router around it as a test needs. The SDK's router
-//! double uses it too.
+//! The real coordinator, with as little of a router around it as a test needs.
 
-use router_core::group::{Action, Call, Coordinator, Released};
+use router_core::group::{Coordinator, Need};
 use seamlog_group::entry::{GroupEntry, Subscription};
-use seamlog_group::kafka::{RangeCommit, TopicCommits};
-use seamlog_group::member::{MemberAction, MemberAnswer, MemberRequest};
-use seamlog_group::membership::{MemberKind, MemberSpec, RangeKey};
+use seamlog_group::member::{MemberAnswer, MemberRequest};
 use seamlog_group::state::{ApplyOutcome, Group};
-use seamlog_wire::{Offset, Tick};
+use seamlog_wire::Tick;
 
 /// `R` is the caller's handle on a request.
 pub struct Router<R> {
@@ -30,56 +27,17 @@ impl<R> Router<R> {
         }
     }
 
-    fn commits(&self, offsets: Vec<(RangeKey, Offset)>) -> TopicCommits {
-        let commits = offsets.into_iter().map(|(key, offset)| RangeCommit {
-            range: key.range,
-            offset: Some(offset),
-            metadata: String::new(),
-        });
-        TopicCommits::new(self.topic.clone().unwrap(), commits.collect())
-    }
-
     /// Returns a watch that has ended.
     pub fn take(&mut self, group: &Group, request: MemberRequest, reply: R) -> Option<R> {
-        let from = request.from;
-        let known = self.coordinator.member(group, &from.id);
-        let mut spec = known.map(|it| it.spec.clone());
-        let action = match request.action {
-            MemberAction::Join {
-                label,
-                session_timeout_ms,
-                topics,
-            } => {
-                spec = Some(MemberSpec {
-                    id: from.id.clone(),
-                    instance: from.instance.clone(),
-                    kind: MemberKind::Sdk,
-                    client_id: label,
-                    client_host: String::new(),
-                    session_timeout_ms,
-                    rebalance_timeout_ms: None,
-                    assignor: None,
-                    names: topics.into_iter().collect(),
-                    pattern: None,
-                });
-                Action::Join
-            }
-            MemberAction::Heartbeat { released } => Action::Heartbeat(Released::These(released)),
-            MemberAction::Commit { offsets } => Action::Commit(vec![self.commits(offsets)]),
-            MemberAction::Seek { range, to } => Action::Seek(self.commits(vec![(range, to)])),
-            MemberAction::Leave => Action::Leave { returns: false },
-            MemberAction::Watch { generation } => {
-                return self.coordinator.watch(group, from.id, generation, reply);
-            }
-        };
-        let wanted = spec.map(|spec| (spec, Vec::from_iter(self.topic.clone())));
-        let call = Call {
-            from,
-            wanted,
-            action,
-        };
-        self.coordinator.take(call, reply);
-        None
+        let known = self.coordinator.member(group, &request.from.id);
+        let stored = known.map(|it| it.spec.clone());
+        let mut need = Need::of_sdk(request, stored, |_| self.topic.clone());
+        if let Some((_, topics)) = need.wanted() {
+            topics.extend(self.topic.clone());
+        }
+        let (watch, said) = self.coordinator.serve(group, need, reply)?;
+        assert_eq!(said, MemberAnswer::Done);
+        Some(watch)
     }
 
     /// Runs rounds until one writes nothing, and returns their answers.

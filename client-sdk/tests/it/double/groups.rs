@@ -1,16 +1,13 @@
 //! The router double's groups. All routers share one real coordinator for each group, whose clock
 //! moves only at a request.
 
-#[path = "../../../core/tests/group/router.rs"]
-mod coordinator;
-
 use super::TOPIC;
-use coordinator::{Router, append};
 use parking_lot::Mutex;
+use router_core::group::{Coordinator, Need};
 use seamlog_group::admin::{GroupAction, GroupAnswer, GroupRequest};
-use seamlog_group::entry::Subscription;
+use seamlog_group::entry::{GroupEntry, Subscription};
 use seamlog_group::member::{MemberAction, MemberAnswer};
-use seamlog_group::state::Group;
+use seamlog_group::state::{ApplyOutcome, Group};
 use seamlog_group::view::GroupView;
 use seamlog_transport::clock::Clock;
 use seamlog_wire::{ErrorCode, TopicId, WireError};
@@ -24,7 +21,7 @@ pub struct Groups {
     topic: Subscription,
     clock: Clock,
     /// The groups that clients have created, by the name of their log.
-    groups: Mutex<BTreeMap<String, (Group, Router<Reply>)>>,
+    groups: Mutex<BTreeMap<String, (Group, Coordinator<Reply>)>>,
     /// The code with which routers refuse members' requests, and how many more.
     refusals: Mutex<(ErrorCode, u32)>,
 }
@@ -41,8 +38,7 @@ impl Groups {
     }
 
     pub fn create(&self, log: String) {
-        let new = || (Group::default(), Router::new(self.topic.clone()));
-        self.groups.lock().entry(log).or_insert_with(new);
+        self.groups.lock().entry(log).or_default();
     }
 
     pub fn has(&self, log: &str) -> bool {
@@ -73,7 +69,7 @@ impl Groups {
     /// Returns `None` for a member, which gets its answer through `reply`.
     fn serve(&self, request: GroupRequest, reply: Reply) -> Option<GroupAnswer> {
         let mut groups = self.groups.lock();
-        let (group, router) = groups.get_mut(&request.log.topic).unwrap();
+        let (group, coordinator) = groups.get_mut(&request.log.topic).unwrap();
         let mut answers = Vec::new();
         let answer = match request.action {
             GroupAction::Describe => Some(GroupAnswer::Described(GroupView::of(group, &|_| true))),
@@ -87,16 +83,33 @@ impl Groups {
                 })
             }
             GroupAction::Member(request) => {
-                let ended = router.take(group, request, reply);
-                answers.extend(ended.map(|watch| (watch, MemberAnswer::Done)));
+                let known = coordinator.member(group, &request.from.id);
+                let stored = known.map(|it| it.spec.clone());
+                let mut need = Need::of_sdk(request, stored, |_| Some(self.topic.clone()));
+                if let Some((_, topics)) = need.wanted() {
+                    topics.push(self.topic.clone());
+                }
+                answers.extend(coordinator.serve(group, need, reply));
                 None
             }
             GroupAction::Delete { .. } => panic!("only a real router deletes a group"),
         };
-        answers.extend(router.run(self.clock.now(), group));
+        loop {
+            let plan = coordinator.plan(self.clock.now(), group);
+            answers.extend(plan.answers);
+            if plan.entries.is_empty() {
+                break;
+            }
+            let outcomes = Vec::from_iter(plan.entries.iter().map(|it| append(group, it)));
+            coordinator.confirm(self.clock.now(), &outcomes);
+        }
         for (reply, answer) in answers {
             drop(reply.send(answer));
         }
         answer
     }
+}
+
+fn append(group: &mut Group, entry: &GroupEntry) -> ApplyOutcome {
+    group.apply(group.next(), 0, Some(entry))
 }

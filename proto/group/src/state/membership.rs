@@ -343,8 +343,8 @@ impl Group {
     }
 
     /// Checks that the member may commit in all these ranges, and returns its kind. As in Kafka, a
-    /// Kafka client with its latest epoch may commit in a range that is not its own, unless a member
-    /// of the SDK owns that.
+    /// Kafka client with its latest epoch may commit in a range that is not its own, unless a
+    /// member of the SDK owns that.
     fn may_commit(
         &mut self,
         at: Offset,

@@ -17,7 +17,7 @@ mod request;
 #[cfg(test)]
 mod tests;
 
-pub use call::{Action, Call, Released};
+pub use call::{Action, Call, Need, Released};
 
 use index::Index;
 use liveness::Liveness;
@@ -93,6 +93,21 @@ impl<R> Coordinator<R> {
             return Some(reply);
         }
         self.watches.insert(id, (reply, generation)).map(|it| it.0)
+    }
+
+    /// Takes any request. Returns the answer that the shell must send at once, if there is one.
+    pub fn serve(&mut self, group: &Group, need: Need, reply: R) -> Option<(R, MemberAnswer)> {
+        match need {
+            Need::Call(call) => {
+                self.take(*call, reply);
+                None
+            }
+            Need::Watch { id, generation } => {
+                let ended = self.watch(group, id, generation, reply);
+                ended.map(|reply| (reply, MemberAnswer::Done))
+            }
+            Need::Refuse(why) => Some((reply, MemberAnswer::Refused(why))),
+        }
     }
 
     /// Returns the handles of all calls and watches that have no answer yet.

@@ -220,8 +220,8 @@ impl Member {
         self.watch = Watch::Due(now);
     }
 
-    /// After any failure a heartbeat goes first. It renews the lease even if a commit keeps failing,
-    /// and its answer tells what the failed request has changed.
+    /// After any failure a heartbeat goes first. It renews the lease even if a commit keeps
+    /// failing, and its answer tells what the failed request has changed.
     fn next_action(&mut self, now: Tick, positions: &Positions) -> Option<MemberAction> {
         if self.phase != Phase::Joined {
             self.phase = Phase::Joining;

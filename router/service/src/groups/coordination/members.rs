@@ -8,17 +8,15 @@ use crate::groups::failure::GroupLogError;
 use crate::groups::log::GroupLog;
 use crate::process::error::unavailable;
 use crate::session::handle::Session;
-use router_core::group::{Action, Call, Coordinator, Released, barrier};
+use router_core::group::{Action, Call, Coordinator, Need, barrier};
 use router_kafka_core::consumer::Heartbeat;
 use router_kafka_core::group::{Outcome, ResponseError};
-use seamlog_group::kafka::{RangeCommit, TopicCommits};
-use seamlog_group::member::{Caller, MemberAction, MemberAnswer, MemberRequest, Refusal};
-use seamlog_group::membership::{MemberKind, MemberSpec, RangeKey};
+use seamlog_group::entry::Subscription;
+use seamlog_group::member::{Caller, MemberAnswer};
 use seamlog_group::state::Group;
 use seamlog_transport::clock::Clock;
 use seamlog_wire::codec::LEVEL_OF_0_4;
-use seamlog_wire::{ErrorCode, Offset, Tick, WireError};
-use std::collections::BTreeMap;
+use seamlog_wire::{ErrorCode, Tick, TopicId, WireError};
 
 /// Takes a coordinator's answer to the one who asked.
 pub enum Asker {
@@ -37,13 +35,6 @@ impl Asker {
             (Asker::KafkaCommit(..), Err(_)) => {}
         }
     }
-}
-
-/// What a request needs of the coordinator.
-enum Need {
-    Call(Box<Call>),
-    Watch { id: String, generation: u64 },
-    Refuse(Refusal),
 }
 
 #[derive(Default)]
@@ -105,13 +96,11 @@ impl Members {
         let group = log.state();
         let asker = Asker::Member(reply);
         match self.prepare(group, client, call).await {
-            Ok(Need::Call(call)) => self.coordinator.take(*call, asker),
-            Ok(Need::Watch { id, generation }) => {
-                if let Some(woken) = self.coordinator.watch(group, id, generation, asker) {
-                    woken.answer(Ok(MemberAnswer::Done));
+            Ok(need) => {
+                if let Some((asker, said)) = self.coordinator.serve(group, need, asker) {
+                    asker.answer(Ok(said));
                 }
             }
-            Ok(Need::Refuse(why)) => asker.answer(Ok(MemberAnswer::Refused(why))),
             Err(error) => asker.answer(Err(error)),
         }
         Ok(())
@@ -125,64 +114,21 @@ impl Members {
     ) -> Result<Need, WireError> {
         let known = self.coordinator.member(group, &call.caller().id);
         let stored = known.map(|it| it.spec.clone());
-        let (from, spec, action) = match call {
+        let mut need = match call {
             MemberCall::Kafka(heartbeat) => {
                 let spec = heartbeat.spec(stored);
-                (heartbeat.from, spec, heartbeat.action)
+                Need::call(heartbeat.from, spec, heartbeat.action)
             }
-            MemberCall::Pending(from, offsets) => (from, None, Action::Pending(offsets)),
-            MemberCall::Sdk(_, MemberRequest { from, action }) => match action {
-                MemberAction::Join {
-                    label,
-                    session_timeout_ms,
-                    topics,
-                } => {
-                    let spec = MemberSpec {
-                        id: from.id.clone(),
-                        instance: from.instance.clone(),
-                        kind: MemberKind::Sdk,
-                        client_id: label,
-                        client_host: String::new(),
-                        session_timeout_ms,
-                        rebalance_timeout_ms: None,
-                        assignor: None,
-                        names: topics.into_iter().collect(),
-                        pattern: None,
-                    };
-                    (from, Some(spec), Action::Join)
-                }
-                MemberAction::Heartbeat { released } => {
-                    (from, stored, Action::Heartbeat(Released::These(released)))
-                }
-                MemberAction::Commit { offsets } => match commits(group, client, offsets) {
-                    Some(topics) => (from, stored, Action::Commit(topics)),
-                    None => return Ok(Need::Refuse(Refusal::NotOwner)),
-                },
-                MemberAction::Seek { range, to } => {
-                    match commits(group, client, vec![(range, to)]).and_then(|mut it| it.pop()) {
-                        Some(to) => (from, stored, Action::Seek(to)),
-                        None => return Ok(Need::Refuse(Refusal::NotOwner)),
-                    }
-                }
-                MemberAction::Leave => (from, None, Action::Leave { returns: false }),
-                MemberAction::Watch { generation } => {
-                    let id = from.id;
-                    return Ok(Need::Watch { id, generation });
-                }
-            },
+            MemberCall::Pending(from, offsets) => Need::call(from, None, Action::Pending(offsets)),
+            MemberCall::Sdk(_, request) => {
+                Need::of_sdk(request, stored, |id| find_topic(group, client, id))
+            }
         };
-        let mut wanted = None;
-        if let Some(spec) = spec {
-            let topics = (self.patterns).resolve(client, &spec, group.membership(), known);
-            let topics = topics.await?;
-            wanted = Some((spec, topics));
+        if let Some((spec, topics)) = need.wanted() {
+            let resolving = (self.patterns).resolve(client, spec, group.membership(), known);
+            *topics = resolving.await?;
         }
-        let call = Call {
-            from,
-            wanted,
-            action,
-        };
-        Ok(Need::Call(Box::new(call)))
+        Ok(need)
     }
 
     /// Runs one round of the coordinator, whose entries `payer` pays for.
@@ -242,27 +188,14 @@ fn require_level(log: &GroupLog) -> Result<(), WireError> {
     }
 }
 
-/// Sorts a member's offsets by topic. Returns `None` if one of their topics or ranges is unknown.
-fn commits(
-    group: &Group,
-    client: &Session,
-    offsets: Vec<(RangeKey, Offset)>,
-) -> Option<Vec<TopicCommits>> {
-    let mut by_topic = BTreeMap::<_, Vec<_>>::new();
-    for (key, offset) in offsets {
-        by_topic.entry(key.topic).or_default().push(RangeCommit {
-            range: key.range,
-            offset: Some(offset),
-            metadata: String::new(),
-        });
-    }
-    let chains = client.cluster.metadata.read();
-    let topics = by_topic.into_iter().map(|(id, commits)| {
-        let current = chains.topic_by_id(id).map(subscription);
-        let both = group.membership().topic(id).into_iter().chain(current);
-        let topic = both.max_by_key(|it| it.ranges)?;
-        let fits = commits.iter().all(|it| it.range < topic.ranges);
-        fits.then(|| TopicCommits::new(topic, commits))
-    });
-    topics.collect()
+/// Returns the topic as the group or this router knows it, whichever has more ranges.
+fn find_topic(group: &Group, client: &Session, id: TopicId) -> Option<Subscription> {
+    let current = client
+        .cluster
+        .metadata
+        .read()
+        .topic_by_id(id)
+        .map(subscription);
+    let both = group.membership().topic(id).into_iter().chain(current);
+    both.max_by_key(|it| it.ranges)
 }
