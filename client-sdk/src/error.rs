@@ -313,20 +313,20 @@ pub enum ConsumeError {
         /// What the cluster has answered.
         error: RequestError,
     },
-    /// The group member has stopped or, with [`GroupError::NoCopy`], waits for its log.
+    /// The group member has stopped, or has to wait.
     #[error(transparent)]
     Group(#[from] GroupError),
 }
 
 impl ConsumeError {
-    /// Whether the consumer continues after the error, which reports missed or unavailable records.
+    /// Whether the consumer continues after the error, which reports missed records or a wait.
     pub fn is_passing(&self) -> bool {
         matches!(
             self,
             Self::Trimmed { .. }
                 | Self::Lost { .. }
                 | Self::NoCopy { .. }
-                | Self::Group(GroupError::NoCopy { .. })
+                | Self::Group(GroupError::NoCopy { .. } | GroupError::OldMembers { .. })
         )
     }
 }

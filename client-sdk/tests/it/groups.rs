@@ -309,3 +309,26 @@ async fn a_member_hears_once_of_a_missing_copy_and_skips_nothing() {
         assert_eq!(take(&mut consumer).await, (0, 0));
     }
 }
+
+/// Regression: the member ended at the error that only says what it waits for.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_waits_for_those_of_the_last_release() {
+    use seamlog::{ConsumeError, GroupError};
+    use seamlog_group::entry::Action;
+    let cluster = Cluster::start(1, 1).await;
+    fill(&cluster, 0, 1).await;
+    let join = Action::Join {
+        label: "old".into(),
+        is_instance: false,
+        session_timeout_ms: 10_000,
+        topics: vec![cluster.groups.topic.clone()],
+    };
+    cluster.groups.append_old("seam.group.g", join);
+    let builder = cluster.client().consumer(TOPIC).group("g");
+    let mut consumer = builder.build().await.unwrap();
+    let wait = in_time(consumer.next()).await.unwrap().unwrap_err();
+    let group = "g".to_owned();
+    assert_eq!(wait, ConsumeError::Group(GroupError::OldMembers { group }));
+    cluster.groups.append_old("seam.group.g", Action::Leave);
+    assert_eq!(take(&mut consumer).await, (0, 0));
+}

@@ -41,8 +41,8 @@ pub enum GroupError {
     /// Members of release 0.3.0 or earlier are in the group. The member reports this once, and
     /// takes the group over with its offsets when the last of them has left.
     #[error(
-        "group {group:?} has members of release 0.3.0 or earlier; this member starts when they \
-         have all stopped"
+        "group {group:?} has members of release 0.3.0 or earlier; a new member gets ranges only \
+         after they have all stopped"
     )]
     OldMembers {
         /// The name of the group.

@@ -5,7 +5,7 @@ use super::TOPIC;
 use parking_lot::Mutex;
 use router_core::group::{Coordinator, Need};
 use seamlog_group::admin::{GroupAction, GroupAnswer, GroupRequest};
-use seamlog_group::entry::{GroupEntry, Subscription};
+use seamlog_group::entry::{Action, GroupEntry, MemberId, Subscription};
 use seamlog_group::member::{MemberAction, MemberAnswer};
 use seamlog_group::state::{ApplyOutcome, Group};
 use seamlog_group::view::GroupView;
@@ -18,7 +18,7 @@ type Reply = oneshot::Sender<MemberAnswer>;
 
 pub struct Groups {
     /// The one topic that members can read.
-    topic: Subscription,
+    pub topic: Subscription,
     clock: Clock,
     /// The groups that clients have created, by the name of their log.
     groups: Mutex<BTreeMap<String, (Group, Coordinator<Reply>)>>,
@@ -43,6 +43,23 @@ impl Groups {
 
     pub fn has(&self, log: &str) -> bool {
         self.groups.lock().contains_key(log)
+    }
+
+    /// Appends what a member of release 0.3.0 writes.
+    pub fn append_old(&self, log: &str, act: Action) {
+        let member = MemberId {
+            session: 1,
+            rejoins: 0,
+        };
+        let entry = GroupEntry::Member {
+            member,
+            seq: 0,
+            act,
+        };
+        append(
+            &mut self.groups.lock().entry(log.into()).or_default().0,
+            &entry,
+        );
     }
 
     /// Makes the routers refuse the next `count` requests of members, except for watches.

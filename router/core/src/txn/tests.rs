@@ -298,6 +298,8 @@ fn golden_transactions() {
     assert_eq!(["", "a", "orders-1"].map(index_of), [0, 7, 6]);
     seamlog_golden::Golden::new("transactions")
         .stored::<Entry>("Entry")
+        .stored::<seamlog_wire::txn::TxnRequest>("TxnRequest")
+        .stored::<seamlog_wire::txn::TxnAnswer>("TxnAnswer")
         .check();
 }
 
