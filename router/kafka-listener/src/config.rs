@@ -34,7 +34,7 @@ pub struct KafkaConfig {
     #[serde(default = "default_replicas")]
     pub replicas: u8,
     /// A consumer with `group.protocol=consumer` loses its partitions after this long without a
-    /// heartbeat. It sends nine in that time. A classic consumer chooses its own timeout.
+    /// heartbeat. It sends at least nine in that time. A classic consumer chooses its own timeout.
     #[serde(default = "default_session_timeout_ms")]
     pub session_timeout_ms: u64,
     /// The listener's own certificate files. Without them, `"none"` does not encrypt, and the

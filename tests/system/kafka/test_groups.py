@@ -12,7 +12,15 @@ from ..support.kafka.clients import admin_client, kcat_write, new_topic, numbers
 from ..support.processes import until
 
 PARTITIONS, RECORDS_A_STEP, SESSION_S = 4, 20, 10
-STRATEGIES = {"eager": "range", "cooperative": "cooperative-sticky", "static": "range"}
+CLASSIC = {"session.timeout.ms": SESSION_S * 1000, "heartbeat.interval.ms": 1000}
+# The settings of each group's members. A group whose name begins with "static" has static ones.
+STRATEGIES = {
+    "eager": CLASSIC | {"partition.assignment.strategy": "range"},
+    "cooperative": CLASSIC | {"partition.assignment.strategy": "cooperative-sticky"},
+    "static": CLASSIC | {"partition.assignment.strategy": "range"},
+    "uniform": {"group.protocol": "consumer"},
+    "static-range": {"group.protocol": "consumer", "group.remote.assignor": "range"},
+}
 
 
 class Member(threading.Thread):
@@ -27,9 +35,8 @@ class Member(threading.Thread):
         self.share = 0
         self.consumer = Consumer({
             "bootstrap.servers": bootstrap, "group.id": group, "log_level": 0,
-            "group.instance.id": name if group == "static" else None,
-            "partition.assignment.strategy": STRATEGIES[group],
-            "session.timeout.ms": SESSION_S * 1000, "heartbeat.interval.ms": 1000,
+            "group.instance.id": name if group.startswith("static") else None,
+            **STRATEGIES[group],
             # By default a member dials a returned router only after 10 s, a whole short session.
             "reconnect.backoff.max.ms": 1000,
             "enable.auto.commit": False, "auto.offset.reset": "earliest"})
@@ -127,7 +134,8 @@ class Groups:
 @pytest.mark.slow
 @pytest.mark.needs("kcat")
 def test_groups_keep_members_and_commits_while_coordinators_die(start):
-    cluster = start(Cluster("--metad 1 --segd 3 --router 2"))
+    cluster = start(Cluster("--metad 1 --segd 3 --router 2",
+                            settings=[f"router.kafka.session_timeout_ms={SESSION_S * 1000}"]))
     groups = Groups(cluster, start)
     for router in cluster.processes("router"):
         cluster.seam(f"dev kill {router['name']}")

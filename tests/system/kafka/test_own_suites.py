@@ -30,6 +30,9 @@ LIBRDKAFKA_TESTS = """
     0030 0031 0033 0034 0035 0036 0039 0040 0041 0042 0045 0048 0050 0051 0054 0056 0057 0059 0060
     0063 0064 0065 0067 0070 0073 0082 0083 0084 0085 0086 0089 0090 0091 0093 0099 0102 0114
     0118 0122 0123 0125 0127 0130 0132 0140 0044 0069 0112""".split()
+# With KIP-848 these also run: the members' ids, and the parts of 0081 that manage groups.
+LIBRDKAFKA_GROUP_TESTS = """
+    0153 0081-ListConsumerGroups 0081-DeleteGroups 0081-ConsumerGroupOffsets""".split()
 # The other two parts of 0137 seek and pause, and assume that a new member has its offsets within a
 # second. 0015 and 0026 seek and pause too.
 LIBRDKAFKA_TRANSACTION_TESTS = """
@@ -54,6 +57,13 @@ def test_librdkafka_passes_its_suite(bootstrap, flags):
 
 @pytest.mark.needs("librdkafka", "kafka")
 @under_faults()
+def test_librdkafka_passes_its_suite_with_the_consumer_protocol(bootstrap):
+    tests = ONLY or LIBRDKAFKA_TESTS + LIBRDKAFKA_GROUP_TESTS
+    assert_none(client_suites.librdkafka_consumer_protocol(bootstrap, tests))
+
+
+@pytest.mark.needs("librdkafka", "kafka")
+@under_faults()
 def test_librdkafka_passes_its_test_of_compaction(bootstrap):
     assert_none(client_suites.librdkafka_compaction(bootstrap))
 
@@ -64,6 +74,12 @@ def test_librdkafka_passes_its_tests_of_transactions(bootstrap):
     """They count each lost connection as a failure, whatever the server does."""
     tests = ONLY or LIBRDKAFKA_TRANSACTION_TESTS
     assert_none(client_suites.librdkafka_transactions(bootstrap, tests))
+
+
+@pytest.mark.needs("librdkafka", "librdkafka-json", "kafka")
+@under_faults(*FAULTS, transactional=True)
+def test_librdkafka_commits_offsets_in_transactions_with_the_consumer_protocol(bootstrap):
+    assert_none(client_suites.librdkafka_transactions(bootstrap, ["0103"], protocol="consumer"))
 
 
 @pytest.mark.needs("kafka-python")

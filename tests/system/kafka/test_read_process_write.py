@@ -31,10 +31,12 @@ def copiers(client, bootstrap):
     """Returns their commands. Kafka's share a group, and the SDK commits only without members."""
     if client == "sdk":
         return [[PROGRAMS / "sdk-copier", "input", "output", "copiers", "a"]]
+    client, _, protocol = client.partition("-")
     if client == "java":
         compile_java(CLIENTS / "Copier.java")
     program = java("Copier") if client == "java" else [sys.executable, CLIENTS / "copier.py"]
-    return [[*program, bootstrap, "input", "output", "copiers", name] for name in "ab"]
+    return [[*program, bootstrap, "input", "output", "copiers", name, protocol or "classic"]
+            for name in "ab"]
 
 
 def overlap_two_faults(cluster):
@@ -87,9 +89,11 @@ def test_the_checker_finds(lines):
 @pytest.mark.slow
 @pytest.mark.needs("root", "ip", "nft", "kcat", "optimized")
 @pytest.mark.reads(PROGRAMS / "sdk-copier")
-@pytest.mark.parametrize("client", ["librdkafka", needing("java", "kafka"), "sdk"])
+@pytest.mark.parametrize("client", ["librdkafka", "librdkafka-consumer", needing("java", "kafka"),
+                                    needing("java-consumer", "kafka"), "sdk"])
 def test_each_input_has_its_outputs_once(start, client):
-    cluster = start(Cluster("--netns --metad 3 --segd 4 --router 3"))
+    cluster = start(Cluster("--netns --metad 3 --segd 4 --router 3",
+                            settings=["router.kafka.session_timeout_ms=10000"]))
     kcat = [*INSIDE, "kcat", "-b", cluster.bootstrap]
     reader = [*kcat, "-C", "-t", "output", "-o", "beginning", "-q", "-m60", "-f", "%p %s\n"]
     for topic in "input", "output":

@@ -133,11 +133,11 @@ def rolling(cluster, kills, begun=bool):
 
 
 @contextlib.contextmanager
-def killing_routers(cluster):
-    """Kills and restarts the routers in turn, from the first transactional producer on."""
+def killing_routers(cluster, begun):
+    """Kills and restarts the routers in turn, once `begun(topics)` holds."""
     def disturb(stop, enough):
         routers, kills = [it["name"] for it in cluster.processes("router")], 0
-        while not has_transactions(in_use(cluster)) and not stop.wait(0.5):
+        while not begun(in_use(cluster)) and not stop.wait(0.5):
             pass
         while not stop.is_set():
             router = routers[kills % len(routers)]

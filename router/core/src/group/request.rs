@@ -140,6 +140,15 @@ impl Request {
             return Step::Write(Change::Join { spec, topics });
         }
         let found = index.member(group, &self.call.from.id);
+        if let Some((member, away)) = found.filter(|(_, it)| it.is_away)
+            && away.spec.kind == MemberKind::Kafka
+            && self.call.action == (Action::Leave { returns: false })
+        {
+            // It has no epoch to claim, and no lease.
+            self.stage = Stage::Answer;
+            let last_seen = away.last_seen;
+            return Step::Write(Change::Evict { member, last_seen });
+        }
         let Some((by, member)) = found.and_then(|it| self.claim(it)) else {
             if self.is_fresh || traps::active(Trap::LaggingRouterRefuses) {
                 return self.refuse_stranger(group, index);

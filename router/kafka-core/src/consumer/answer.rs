@@ -13,8 +13,10 @@ use uuid::Uuid;
 
 /// How soon a member that awaits ranges asks again.
 const WAITING_INTERVAL_MS: u64 = 100;
-/// With Kafka's session timeout of 45 s, this gives Kafka's interval of 5 s.
-const HEARTBEATS_PER_SESSION: u64 = 9;
+/// Kafka's interval. An owner learns of a revocation only this often, so a long session timeout
+/// must not stretch it.
+const MAX_INTERVAL_MS: u64 = 5_000;
+const MIN_HEARTBEATS_PER_SESSION: u64 = 9;
 
 /// Why a heartbeat fails, with the text for the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +93,7 @@ pub fn answer_heartbeat<U: Fn(TopicId) -> u128>(
 ) -> impl FnOnce(MemberAnswer) -> Result<ConsumerGroupHeartbeatResponse, Failure> + use<U> {
     let (id, known_epoch) = (heartbeat.from.id.clone(), heartbeat.from.epoch);
     let last_epoch = -1 - i32::from(heartbeat.action == Action::Leave { returns: true });
-    let idle_ms = heartbeat.session_timeout_ms / HEARTBEATS_PER_SESSION;
+    let idle_ms = MAX_INTERVAL_MS.min(heartbeat.session_timeout_ms / MIN_HEARTBEATS_PER_SESSION);
     move |said| {
         let (epoch, is_waiting, assignment) = match said {
             MemberAnswer::Assigned(it) => {

@@ -6,6 +6,7 @@ mod bucket;
 mod client;
 mod configs;
 mod connection;
+mod consumer;
 mod fetch;
 mod login;
 mod permissions;

@@ -162,6 +162,9 @@ async fn probe_topic(probe: &mut Probe, name: &'static str) {
 
     probe.edit(AddAcl, "allow", "read group:*").await;
     probe.needs("read", TOPIC, 8, &commit(name)).await;
+    let names = Some(vec![topic(name)]);
+    let join = kafka::ConsumerGroupHeartbeatRequest::default().with_subscribed_topic_names(names);
+    probe.needs("describe", TOPIC, 1, &join).await;
     probe.edit(RemoveAcl, "allow", "read group:*").await;
 }
 
@@ -185,6 +188,10 @@ async fn probe_group(probe: &mut Probe) {
     probe.needs("delete", GROUP, 0, &forget).await;
     let describe = kafka::DescribeGroupsRequest::default().with_groups(names.clone());
     probe.needs("describe", GROUP, 5, &describe).await;
+    let heartbeat = kafka::ConsumerGroupHeartbeatRequest::default();
+    probe.needs("read", GROUP, 1, &heartbeat).await;
+    let describe = kafka::ConsumerGroupDescribeRequest::default().with_group_ids(names.clone());
+    probe.needs("describe", GROUP, 1, &describe).await;
     let delete = kafka::DeleteGroupsRequest::default().with_groups_names(names);
     probe.needs("delete", GROUP, 2, &delete).await;
 }

@@ -1,5 +1,5 @@
-// Takes BOOTSTRAP INPUT OUTPUT GROUP NAME. Reads, processes and writes with the Java client until
-// it is killed. test_read_process_write.py describes its records and its lines.
+// Takes BOOTSTRAP INPUT OUTPUT GROUP NAME GROUP_PROTOCOL. Reads, processes and writes with the Java
+// client until it is killed. test_read_process_write.py describes its records and its lines.
 
 import java.time.Duration;
 import java.util.*;
@@ -21,11 +21,12 @@ public class Copier {
         input = args[1];
         output = args[2];
         name = args[4];
-        Map<String, Object> reading = Map.of("bootstrap.servers", args[0], "group.id", args[3],
-            "enable.auto.commit", "false", "auto.offset.reset", "earliest",
-            "isolation.level", "read_committed", "session.timeout.ms", "10000",
+        Map<String, Object> reading = new HashMap<>(Map.of("bootstrap.servers", args[0],
+            "group.id", args[3], "enable.auto.commit", "false", "auto.offset.reset", "earliest",
+            "isolation.level", "read_committed", "group.protocol", args[5],
             "request.timeout.ms", "5000", "max.poll.records", "3",
-            "max.partition.fetch.bytes", "1000");
+            "max.partition.fetch.bytes", "1000"));
+        if (args[5].equals("classic")) reading.put("session.timeout.ms", "10000");
         Map<String, Object> writing = Map.of("bootstrap.servers", args[0], "transactional.id", name,
             "transaction.timeout.ms", "20000", "request.timeout.ms", "2000",
             "delivery.timeout.ms", "4000", "max.block.ms", "3000", "linger.ms", "0");

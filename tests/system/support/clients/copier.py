@@ -1,5 +1,5 @@
-"""Takes BOOTSTRAP INPUT OUTPUT GROUP NAME. Reads, processes and writes with librdkafka until it is
-killed. `test_read_process_write` describes its records and its lines."""
+"""Takes BOOTSTRAP INPUT OUTPUT GROUP NAME GROUP_PROTOCOL. Reads, processes and writes with
+librdkafka until it is killed. `test_read_process_write` describes its records and its lines."""
 
 import contextlib
 import itertools
@@ -9,7 +9,7 @@ import time
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-bootstrap, source, target, group, name = sys.argv[1:]
+bootstrap, source, target, group, name, protocol = sys.argv[1:]
 attempts = (f"{name}-{it}" for it in itertools.count())
 PARTITIONS = 4
 CALL_TIMEOUT_S = 2
@@ -48,7 +48,12 @@ def run_instance(consumer):
                          "linger.ms": 0, "batch.num.messages": 2})
     repeat(producer.init_transactions)
     inputs = []
-    consumer.subscribe([source], on_revoke=lambda *_: inputs.clear())
+
+    def drop(_, revoked):
+        gone = {it.partition for it in revoked}
+        inputs[:] = [it for it in inputs if it.partition() not in gone]
+
+    consumer.subscribe([source], on_revoke=drop)
     for attempt in attempts:
         count = random.randint(1, 5)
         while len(inputs) < count:
@@ -74,9 +79,11 @@ def run_instance(consumer):
 
 while True:
     settings = {"bootstrap.servers": bootstrap, "group.id": group, "enable.auto.commit": False,
-                "auto.offset.reset": "earliest", "session.timeout.ms": 10_000,
+                "auto.offset.reset": "earliest", "group.protocol": protocol,
                 "socket.timeout.ms": 5000, "max.partition.fetch.bytes": 1000,
                 "queued.min.messages": 1000, "fetch.queue.backoff.ms": 10}
+    if protocol == "classic":
+        settings["session.timeout.ms"] = 10_000
     with contextlib.closing(Consumer(settings)) as instance:
         try:
             run_instance(instance)

@@ -44,7 +44,9 @@ def librdkafka(bootstrap, tests, flags=(), timed=False, variables=None, folder=N
         path = Path(f"{test}.conf").resolve()
         settings = f"bootstrap.servers={bootstrap}\n"
         own = {"TESTS": number, "SUBTESTS": part, "RDKAFKA_TEST_CONF": str(path),
-               "LD_LIBRARY_PATH": f"{source}/src:{source}/src-cpp", **(variables or {})}
+               "LD_LIBRARY_PATH": f"{source}/src:{source}/src-cpp",
+               # Without this, the tests leave out what came after Kafka 2.4.
+               "TEST_KAFKA_VERSION": "4.2.0", **(variables or {})}
         if not timed:
             own["CI"] = "true"
             settings += f"test.timeout.multiplier={MULTIPLIERS.get(number, MULTIPLIER)}\n"
@@ -76,20 +78,30 @@ def as_kafka(bootstrap, script_name, *command):
     script.parent.mkdir(exist_ok=True)
     script.write_text(f'#!/bin/sh\nexec {shlex.join(map(str, command))} "$@"\n')
     script.chmod(0o755)
-    return {"TEST_KAFKA_VERSION": "4.2.0", "BROKERS": bootstrap, "KAFKA_PATH": str(Path.cwd())}
+    return {"BROKERS": bootstrap, "KAFKA_PATH": str(Path.cwd())}
+
+
+def with_topics_script(bootstrap):
+    return as_kafka(bootstrap, "kafka-topics.sh", *java("org.apache.kafka.tools.TopicCommand"))
 
 
 def librdkafka_compaction(bootstrap):
     """Runs the test 0077, which creates its topics with Kafka's script."""
-    variables = as_kafka(bootstrap, "kafka-topics.sh", *java("org.apache.kafka.tools.TopicCommand"))
-    return librdkafka(bootstrap, ["0077"], variables=variables)
+    return librdkafka(bootstrap, ["0077"], variables=with_topics_script(bootstrap))
 
 
-def librdkafka_transactions(bootstrap, tests, timed=False):
+def librdkafka_consumer_protocol(bootstrap, tests):
+    """Runs tests with KIP-848. With Kafka's script, 0045 also grows and deletes its topics."""
+    variables = with_topics_script(bootstrap) | {"TEST_CONSUMER_GROUP_PROTOCOL": "consumer"}
+    return librdkafka(bootstrap, tests, variables=variables)
+
+
+def librdkafka_transactions(bootstrap, tests, timed=False, protocol="classic"):
     """Runs tests with transactions. 0098 starts a Java producer with Kafka's script."""
     folder = installed("librdkafka-json")
     compile_java(folder / "java/TransactionProducerCli.java")
     variables = as_kafka(bootstrap, "kafka-run-class.sh", *java())
+    variables["TEST_CONSUMER_GROUP_PROTOCOL"] = protocol
     failures = librdkafka(bootstrap, tests, timed=timed, variables=variables, folder=folder)
     # The flag -L leaves out the tests that need no broker.
     skips = [it for it in tests
@@ -124,11 +136,14 @@ def franz_go(bootstrap, patterns):
     variables = {"KGO_SEEDS": bootstrap, "KGO_TEST_RF": replicas, "KGO_TEST_RECORDS": "10000"}
     code, text = logged("kgo", 1000, folder / "src/pkg/kgo", variables, folder / "kgo.test",
                         "-test.v", "-test.timeout=900s", "-test.run=" + "|".join(patterns))
-    results = re.findall(r"(?m)^--- (PASS|FAIL|SKIP): (\S+)", text)
+    results = re.findall(r"(?m)^ *--- (PASS|FAIL|SKIP): (\S+)", text)
     failures = {test: "see kgo.log" for result, test in results if result == "FAIL"}
     assert code == bool(failures), "the suite broke off: see kgo.log"
-    report_skips([test for result, test in results if result == "SKIP"], len(results))
-    return failures
+    skips = [test for result, test in results if result == "SKIP"]
+    report_skips(skips, len(results))
+    if "skipping validation" in text:
+        failures["KIP-1251"] = "a stale commit has made a test omit its checks: see kgo.log"
+    return {it: "it skips itself" for it in skips if "848" in it} | failures
 
 
 def report_skips(skips, count):

@@ -13,9 +13,10 @@ TRANSACTION_FAULTS = (*FAULTS, "routers-killed")
 def disturbance(cluster, fault, transactional):
     if fault == "calm":
         return contextlib.nullcontext(lambda: False)
+    begun = has_transactions if transactional else bool
     if fault == "routers-killed":
-        return killing_routers(cluster)
-    return rolling(cluster, fault == "primary-killed", has_transactions if transactional else bool)
+        return killing_routers(cluster, begun)
+    return rolling(cluster, fault == "primary-killed", begun)
 
 
 def run_under(fault, scenario, transactional=False):

@@ -131,6 +131,21 @@ fn a_static_member_keeps_its_ranges_across_a_restart_and_fences_its_predecessor(
 }
 
 #[test]
+fn a_static_member_that_is_away_can_leave_for_good() {
+    let mut world = World::default();
+    let named = MemberSpec {
+        instance: Some("worker-0".to_owned()),
+        ..spec("a", MemberKind::Kafka)
+    };
+    world.assigned(0, join(named));
+    for returns in [true, false] {
+        let leave = call("a", 0, Action::Leave { returns });
+        assert_eq!(world.ask(0, leave), MemberAnswer::Done);
+    }
+    assert!(world.routers[0].group.membership().members().is_empty());
+}
+
+#[test]
 fn a_topic_that_grows_or_goes_changes_the_assignment_at_the_next_heartbeat() {
     let (mut world, a) = World::with(MemberKind::Sdk);
     let with = |epoch, topics| Call {

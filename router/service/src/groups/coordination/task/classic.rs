@@ -25,6 +25,9 @@ impl GroupTask<'_> {
     }
 
     pub(super) async fn leave(&mut self, who: &[Identity]) -> Result<Vec<Outcome<()>>, TaskError> {
+        if self.has_assigned_members() {
+            return self.remove_members(who).await;
+        }
         let outcomes = self.coordinator.leave(self.clock.now(), who);
         self.flush().await?;
         Ok(outcomes)

@@ -1,15 +1,16 @@
-//! The part of a group's task that describes and deletes for Kafka's tools.
+//! The part of a group's task that describes, removes and deletes for Kafka's tools.
 
 use super::{GroupTask, TaskError, copy_for};
 use crate::groups::coordination::commits::commit_outcome;
 use crate::groups::coordination::request::{Copied, Described, Summary};
 use crate::session::handle::Session;
 use router_kafka_core::consumer::state_of;
-use router_kafka_core::group::{Description, GroupState, Outcome, ResponseError};
+use router_kafka_core::group::{Description, GroupState, Identity, Outcome, ResponseError};
+use seamlog_group::entry::GroupEntry;
 use seamlog_group::kafka::{CONSUMER_PROTOCOL, KafkaChange, KafkaMember, TopicCommits};
-use seamlog_group::membership::MemberKind;
-use seamlog_group::state::Group;
-use std::collections::BTreeSet;
+use seamlog_group::membership::{Change, Claim, Member, MemberKey, MemberKind, Membership};
+use seamlog_group::state::{ApplyOutcome, Group};
+use std::collections::{BTreeMap, BTreeSet};
 
 impl GroupTask<'_> {
     pub(super) fn describe(&self, client: &Session) -> Outcome<Copied<Option<Described>>> {
@@ -49,6 +50,24 @@ impl GroupTask<'_> {
             });
         }
         Some(description)
+    }
+
+    /// Serves a tool's LeaveGroup in a group whose ranges routers assign.
+    pub(super) async fn remove_members(
+        &mut self,
+        who: &[Identity],
+    ) -> Result<Vec<Outcome<()>>, TaskError> {
+        let log = self.log.as_mut().expect("the group has members");
+        let group = log.state().membership();
+        let found = find_clients(group, who);
+        let keys = BTreeSet::from_iter(found.iter().flatten().copied());
+        let entries = keys.iter().map(|key| removal(*key, &group.members()[key]));
+        let outcomes = log.append_unfenced(entries.collect()).await;
+        log.charge(&self.payer);
+        let outcomes = BTreeMap::from_iter(keys.into_iter().zip(outcomes?));
+        let is_removed = |key| outcomes[&key] == ApplyOutcome::Applied;
+        let confirm = |key| (is_removed(key).then_some(())).ok_or(ResponseError::UnknownMemberId);
+        Ok(found.into_iter().map(|it| it.and_then(confirm)).collect())
     }
 
     pub(super) async fn delete_commits(
@@ -106,4 +125,37 @@ impl GroupTask<'_> {
         }
         Ok(())
     }
+}
+
+/// Finds each of `who` by its instance id, or else by its member id. It finds no member of the SDK,
+/// whose lease a removal would break.
+fn find_clients(group: &Membership, who: &[Identity]) -> Vec<Outcome<MemberKey>> {
+    let (mut by_id, mut by_instance) = (BTreeMap::new(), BTreeMap::new());
+    for (key, Member { spec, .. }) in group.members() {
+        if spec.kind == MemberKind::Kafka {
+            by_id.insert(&spec.id, *key);
+            by_instance.extend(spec.instance.as_ref().map(|name| (name, *key)));
+        }
+    }
+    let find = |who: &Identity| {
+        let named = by_id.get(&who.member);
+        let found = (who.instance.as_ref()).map_or(named, |name| by_instance.get(name));
+        match found {
+            None => Err(ResponseError::UnknownMemberId),
+            Some(key) if who.member.is_empty() || named == found => Ok(*key),
+            Some(_) => Err(ResponseError::FencedInstanceId),
+        }
+    };
+    who.iter().map(find).collect()
+}
+
+fn removal(member: MemberKey, known: &Member) -> GroupEntry {
+    let (epoch, last_seen) = (known.epoch, known.last_seen);
+    GroupEntry::Membership(match known.is_away {
+        true => Change::Evict { member, last_seen },
+        false => Change::Leave {
+            by: Claim { member, epoch },
+            returns: false,
+        },
+    })
 }
