@@ -2,6 +2,7 @@
 //! group's task, and runs on each router that serves such a member.
 
 use super::commits::member_commit_outcome;
+use super::peers::{Peers, has_news};
 use super::request::{MemberCall, MemberReply, Reply, answer};
 use super::subscription::{Patterns, subscription};
 use crate::groups::failure::GroupLogError;
@@ -50,6 +51,7 @@ enum Need {
 pub struct Members {
     coordinator: Coordinator<Asker>,
     patterns: Patterns,
+    peers: Peers,
 }
 
 impl Members {
@@ -105,7 +107,10 @@ impl Members {
         let group = log.state();
         let asker = Asker::Member(reply);
         match self.prepare(group, client, call).await {
-            Ok(Need::Call(call)) => self.coordinator.take(*call, asker),
+            Ok(Need::Call(call)) => {
+                self.update_peers(log, client, &call).await?;
+                self.coordinator.take(*call, asker);
+            }
             Ok(Need::Watch { id, generation }) => {
                 if let Some(woken) = self.coordinator.watch(group, id, generation, asker) {
                     woken.answer(Ok(MemberAnswer::Done));
@@ -113,6 +118,29 @@ impl Members {
             }
             Ok(Need::Refuse(why)) => asker.answer(Ok(MemberAnswer::Refused(why))),
             Err(error) => asker.answer(Err(error)),
+        }
+        Ok(())
+    }
+
+    /// Updates all Kafka clients before the assignor runs, if this one has found other topics.
+    async fn update_peers(
+        &mut self,
+        log: &mut GroupLog,
+        client: &Session,
+        call: &Call,
+    ) -> Result<(), GroupLogError> {
+        let wanted = call.wanted.as_ref();
+        let Some((spec, topics)) = wanted.filter(|(spec, _)| spec.kind == MemberKind::Kafka) else {
+            return Ok(());
+        };
+        let group = log.state();
+        self.peers.hear(&spec.id, client, group.membership());
+        let known = self.coordinator.member(group, &spec.id);
+        if has_news(group.membership(), known, topics) {
+            let entries = self.peers.updates(&mut self.patterns, group).await;
+            if !entries.is_empty() {
+                log.write_for_members(entries).await?;
+            }
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 mod commits;
 mod members;
 mod native;
+mod peers;
 mod request;
 mod shared;
 mod subscription;

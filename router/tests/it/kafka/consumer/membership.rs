@@ -143,3 +143,45 @@ async fn a_pattern_follows_new_topics_and_partitions_until_it_is_removed() {
     a.learn(group.client.call(1, &none).await).unwrap();
     assert_eq!(a.owned, []);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_or_deleted_topic_moves_no_partition() {
+    let mut group = Group::start().await;
+    let mut a = group.join(join_matching("a", "bills.*")).await.unwrap();
+    let mut b = group.join(join_matching("b", "bills.*")).await.unwrap();
+    for (id, name, share) in [(3, "bills-eu", 1), (4, "bills-us", 2)] {
+        group.publish_topic(id, name, 2).await;
+        for member in [&mut a, &mut b] {
+            group.beat(member).await.unwrap();
+            assert_eq!(member.owned.len(), share);
+        }
+    }
+    let deleted = TopicView {
+        deleted: true,
+        ..topic_view(3, "bills-eu", 2)
+    };
+    group.world.publish(MetaItem::Topic(deleted)).await;
+    for member in [&mut a, &mut b] {
+        let kept = member.owned[1];
+        group.beat(member).await.unwrap();
+        assert_eq!(member.owned, [kept]);
+    }
+    let described = group.describe().await.unwrap();
+    let mut targets = described.members.iter().map(|it| &it.target_assignment);
+    assert!(targets.all(|it| it.topic_partitions.len() == 1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_topics_keep_no_silent_member_alive() {
+    let mut group = Group::start_with(LEVEL_OF_0_4, 1_500).await;
+    group.join(join_matching("silent", ".*")).await.unwrap();
+    let mut id = ORDERS;
+    wait_for("the eviction", async || {
+        id += 1;
+        group.publish_topic(id, &format!("t{id}"), 1).await;
+        group.join(join_matching("a", ".*")).await.unwrap();
+        let members = group.describe().await.unwrap().members;
+        members.iter().all(|it| it.member_id.as_str() == "a")
+    })
+    .await;
+}

@@ -48,6 +48,18 @@ fn topic(name: &'static str) -> TopicName {
     TopicName(name.into())
 }
 
+/// Its ranges have no segments.
+fn topic_view(id: u64, name: &str, partitions: u64) -> TopicView {
+    TopicView {
+        id: TopicId(id),
+        name: name.to_owned(),
+        config: Default::default(),
+        ranges: (0..partitions).map(|n| RangeId(100 * id + n)).collect(),
+        deleted: false,
+        has_grown: false,
+    }
+}
+
 /// Returns the join of a member that subscribes to `orders`.
 fn join(id: &str) -> Heartbeat {
     Heartbeat::default()
@@ -131,16 +143,8 @@ impl Group {
         group
     }
 
-    /// Its ranges have no segments.
     async fn publish_topic(&self, id: u64, name: &str, partitions: u64) {
-        let topic = TopicView {
-            id: TopicId(id),
-            name: name.to_owned(),
-            config: Default::default(),
-            ranges: (0..partitions).map(|n| RangeId(100 * id + n)).collect(),
-            deleted: false,
-            has_grown: false,
-        };
+        let topic = topic_view(id, name, partitions);
         self.world.publish(MetaItem::Topic(topic)).await;
     }
 
