@@ -30,12 +30,12 @@ LIBRDKAFKA_TESTS = """
     0030 0031 0033 0034 0035 0036 0039 0040 0041 0042 0045 0048 0050 0051 0054 0056 0057 0059 0060
     0063 0064 0065 0067 0070 0073 0082 0083 0084 0085 0086 0089 0090 0091 0093 0099 0102 0114
     0118 0122 0123 0125 0127 0130 0132 0140 0044 0069 0112""".split()
-# With KIP-848 these also run: the members' ids, and the parts of 0081 that manage groups.
-# One part of 0045 is missing. It demands that a pattern's topics come in a later assignment than
-# the named ones, and routers assign both at once.
-LIBRDKAFKA_CONSUMER_PROTOCOL_TESTS = [it for it in LIBRDKAFKA_TESTS if it != "0045"] + """
-    0045-do_test_regex 0045-partchange 0045-topic_remove 0045-many_updates
-    0153 0081-ListConsumerGroups 0081-DeleteGroups 0081-ConsumerGroupOffsets""".split()
+# With KIP-848, 0084 and 0132 skip themselves. One part of 0045 demands that a pattern's topics come
+# in a later assignment than the named ones, and routers assign both at once. 0081 manages groups.
+LIBRDKAFKA_CONSUMER_PROTOCOL_TESTS = [
+    *(it for it in LIBRDKAFKA_TESTS if it not in ("0045", "0084", "0132")),
+    "0045-do_test_regex", "0045-partchange", "0045-topic_remove", "0045-many_updates",
+    "0081-ListConsumerGroups", "0081-DeleteGroups", "0081-ConsumerGroupOffsets"]
 # The other two parts of 0137 seek and pause, and assume that a new member has its offsets within a
 # second. 0015 and 0026 seek and pause too.
 LIBRDKAFKA_TRANSACTION_TESTS = """
