@@ -10,7 +10,6 @@ use seamlog_group::membership::{Assignor, MemberKind, MemberSpec, RangeKey};
 use seamlog_wire::TopicId;
 use seamlog_wire::topic::MAX_NAME_LEN;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 /// The longest member id or instance id. A group keeps this much of a client id.
 const MAX_ID_BYTES: usize = 255;
@@ -38,7 +37,8 @@ pub struct Heartbeat {
 /// What the router knows of a client, beside its request.
 pub struct Sender<'a> {
     pub client_id: &'a str,
-    pub host: IpAddr,
+    /// The client's IP address.
+    pub host: &'a str,
     pub session_timeout_ms: u64,
     /// In version 0 the router chooses the id of a new member. This random number is that id.
     pub nonce: Option<u128>,
@@ -77,7 +77,7 @@ impl Heartbeat {
             },
             action,
             client_id: client_id.to_owned(),
-            client_host: by.host.to_string(),
+            client_host: by.host.to_owned(),
             session_timeout_ms: by.session_timeout_ms,
             rebalance_timeout_ms: u64::try_from(request.rebalance_timeout_ms).ok(),
             assignor: assignor.transpose()?,

@@ -6,7 +6,6 @@ use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest as Request, GroupId
 use kafka_protocol::protocol::StrBytes;
 use seamlog_group::member::{Assignment, MemberAnswer, OwnedRange};
 use seamlog_group::membership::{Assignor, MemberSpec};
-use std::net::Ipv4Addr;
 
 fn beat(epoch: i32) -> Request {
     Request::default()
@@ -25,7 +24,7 @@ fn join() -> Request {
 fn check(request: &Request) -> Result<Heartbeat, Failure> {
     let sender = Sender {
         client_id: &"é".repeat(200),
-        host: Ipv4Addr::LOCALHOST.into(),
+        host: "127.0.0.1",
         session_timeout_ms: 45_000,
         nonce: None,
     };

@@ -28,7 +28,7 @@ async fn serve(
     }
     let sender = Sender {
         client_id: &cx.client_id,
-        host: cx.peer.ip(),
+        host: &cx.peer.ip().to_string(),
         session_timeout_ms: cx.config.session_timeout_ms,
         nonce: (cx.version == 0).then(rand::random),
     };
