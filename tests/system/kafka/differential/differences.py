@@ -130,9 +130,10 @@ def groups_in_transactions(it, _):
 @named
 def unknown_groups(it, _):
     """A member's commit to a group that does not exist gets `UNKNOWN_MEMBER_ID`, not
-    `ILLEGAL_GENERATION`."""
+    `ILLEGAL_GENERATION` or, in version 9, `GROUP_ID_NOT_FOUND`."""
     return (it.api == "OffsetCommit" and it.request["member_id"] == "stranger"
-            and (it.ours, it.theirs) == ("UNKNOWN_MEMBER_ID", "ILLEGAL_GENERATION"))
+            and it.ours == "UNKNOWN_MEMBER_ID"
+            and it.theirs in ("ILLEGAL_GENERATION", "GROUP_ID_NOT_FOUND"))
 
 
 @named
