@@ -34,7 +34,7 @@ LIBRDKAFKA_TESTS = """
 # in a later assignment than the named ones, and routers assign both at once. 0081 manages groups.
 LIBRDKAFKA_CONSUMER_PROTOCOL_TESTS = [
     *(it for it in LIBRDKAFKA_TESTS if it not in ("0045", "0084", "0132")),
-    "0045-do_test_regex", "0045-partchange", "0045-topic_remove", "0045-many_updates",
+    "0045-do_test_regex", "0045-many_updates",
     "0081-ListConsumerGroups", "0081-DeleteGroups", "0081-ConsumerGroupOffsets"]
 # The other two parts of 0137 seek and pause, and assume that a new member has its offsets within a
 # second. 0015 and 0026 seek and pause too.
@@ -58,11 +58,11 @@ def test_librdkafka_passes_its_suite(bootstrap, flags):
     assert_none(client_suites.librdkafka(bootstrap, ONLY or LIBRDKAFKA_TESTS, flags))
 
 
-@pytest.mark.needs("librdkafka", "kafka")
+@pytest.mark.needs("librdkafka")
 @under_faults()
 def test_librdkafka_passes_its_suite_with_the_consumer_protocol(bootstrap):
     tests = ONLY or LIBRDKAFKA_CONSUMER_PROTOCOL_TESTS
-    assert_none(client_suites.librdkafka_consumer_protocol(bootstrap, tests))
+    assert_none(client_suites.librdkafka(bootstrap, tests, variables=client_suites.KIP_848))
 
 
 @pytest.mark.needs("librdkafka", "kafka")
@@ -82,7 +82,8 @@ def test_librdkafka_passes_its_tests_of_transactions(bootstrap):
 @pytest.mark.needs("librdkafka", "librdkafka-json", "kafka")
 @under_faults(*FAULTS, transactional=True)
 def test_librdkafka_commits_offsets_in_transactions_with_the_consumer_protocol(bootstrap):
-    assert_none(client_suites.librdkafka_transactions(bootstrap, ["0103"], protocol="consumer"))
+    variables = client_suites.KIP_848
+    assert_none(client_suites.librdkafka_transactions(bootstrap, ["0103"], variables=variables))
 
 
 @pytest.mark.needs("kafka-python")

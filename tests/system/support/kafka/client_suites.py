@@ -17,6 +17,7 @@ from .clients import compile_java, java
 # These multiply librdkafka's timeouts. 0127 allows a fetch only 30 ms times its multiplier.
 MULTIPLIER = 5
 MULTIPLIERS = {"0127": 300}
+KIP_848 = {"TEST_CONSUMER_GROUP_PROTOCOL": "consumer"}
 # These tests of kafka-python allow a request one second, and have no switch for that. The first
 # also wants the records of six partitions from a single poll.
 KAFKA_PYTHON_TIMED = ["(test_delete_records and not with_errors)", "position_after_seek_to_end"]
@@ -81,27 +82,17 @@ def as_kafka(bootstrap, script_name, *command):
     return {"BROKERS": bootstrap, "KAFKA_PATH": str(Path.cwd())}
 
 
-def with_topics_script(bootstrap):
-    return as_kafka(bootstrap, "kafka-topics.sh", *java("org.apache.kafka.tools.TopicCommand"))
-
-
 def librdkafka_compaction(bootstrap):
     """Runs the test 0077, which creates its topics with Kafka's script."""
-    return librdkafka(bootstrap, ["0077"], variables=with_topics_script(bootstrap))
+    variables = as_kafka(bootstrap, "kafka-topics.sh", *java("org.apache.kafka.tools.TopicCommand"))
+    return librdkafka(bootstrap, ["0077"], variables=variables)
 
 
-def librdkafka_consumer_protocol(bootstrap, tests):
-    """Runs tests with KIP-848. With Kafka's script, 0045 also grows and deletes its topics."""
-    variables = with_topics_script(bootstrap) | {"TEST_CONSUMER_GROUP_PROTOCOL": "consumer"}
-    return librdkafka(bootstrap, tests, variables=variables)
-
-
-def librdkafka_transactions(bootstrap, tests, timed=False, protocol="classic"):
+def librdkafka_transactions(bootstrap, tests, timed=False, variables=None):
     """Runs tests with transactions. 0098 starts a Java producer with Kafka's script."""
     folder = installed("librdkafka-json")
     compile_java(folder / "java/TransactionProducerCli.java")
-    variables = as_kafka(bootstrap, "kafka-run-class.sh", *java())
-    variables["TEST_CONSUMER_GROUP_PROTOCOL"] = protocol
+    variables = as_kafka(bootstrap, "kafka-run-class.sh", *java()) | (variables or {})
     failures = librdkafka(bootstrap, tests, timed=timed, variables=variables, folder=folder)
     # The flag -L leaves out the tests that need no broker.
     skips = [it for it in tests
