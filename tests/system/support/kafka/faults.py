@@ -8,6 +8,8 @@ from ..cluster import Cluster, has_transactions, killing_routers, rolling
 
 FAULTS = ("calm", "rolling", "primary-killed")
 TRANSACTION_FAULTS = (*FAULTS, "routers-killed")
+# A member of KIP-848 whose leave was lost must time out between two kills of its coordinator.
+SHORT_SESSIONS = "router.kafka.session_timeout_ms=10000"
 
 
 def disturbance(cluster, fault, transactional):
@@ -25,7 +27,9 @@ def run_under(fault, scenario, transactional=False):
     With `transactional`, nothing dies before the first transactional producer has come."""
     if fault == "calm" and os.environ.get("BOOTSTRAP"):
         return [scenario(os.environ["BOOTSTRAP"])]
-    with Cluster() as cluster, disturbance(cluster, fault, transactional) as needs_more:
+    settings = [SHORT_SESSIONS] if fault == "routers-killed" else []
+    with (Cluster(settings=settings) as cluster,
+          disturbance(cluster, fault, transactional) as needs_more):
         deadline = time.monotonic() + 300
         results = [scenario(cluster.bootstrap)]
         while needs_more() and time.monotonic() < deadline:
