@@ -2,6 +2,7 @@
 //! group's task, and runs on each router that serves such a member.
 
 use super::commits::member_commit_outcome;
+use super::peers::{Peers, has_news};
 use super::request::{MemberCall, MemberReply, Reply, answer};
 use super::subscription::{Patterns, subscription};
 use crate::groups::failure::GroupLogError;
@@ -41,6 +42,7 @@ impl Asker {
 pub struct Members {
     coordinator: Coordinator<Asker>,
     patterns: Patterns,
+    peers: Peers,
 }
 
 impl Members {
@@ -97,11 +99,37 @@ impl Members {
         let asker = Asker::Member(reply);
         match self.prepare(group, client, call).await {
             Ok(need) => {
-                if let Some((asker, said)) = self.coordinator.serve(group, need, asker) {
+                if let Need::Call(call) = &need {
+                    self.update_peers(log, client, call).await?;
+                }
+                if let Some((asker, said)) = self.coordinator.serve(log.state(), need, asker) {
                     asker.answer(Ok(said));
                 }
             }
             Err(error) => asker.answer(Err(error)),
+        }
+        Ok(())
+    }
+
+    /// Updates all Kafka clients before the assignor runs, if this one has found other topics.
+    async fn update_peers(
+        &mut self,
+        log: &mut GroupLog,
+        client: &Session,
+        call: &Call,
+    ) -> Result<(), GroupLogError> {
+        let wanted = call.wanted.as_ref();
+        let Some((spec, topics)) = wanted.filter(|(spec, _)| spec.kind == MemberKind::Kafka) else {
+            return Ok(());
+        };
+        let group = log.state();
+        self.peers.hear(&spec.id, client, group.membership());
+        let known = self.coordinator.member(group, &spec.id);
+        if has_news(group.membership(), known, topics) {
+            let entries = self.peers.updates(&mut self.patterns, group).await;
+            if !entries.is_empty() {
+                log.write_for_members(entries).await?;
+            }
         }
         Ok(())
     }
