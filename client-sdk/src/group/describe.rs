@@ -92,6 +92,7 @@ impl Groups {
             name: group.to_owned(),
             generation: view.generation,
             kafka_protocol_type: view.kafka_protocol_type,
+            assignor: view.assignor,
             members: Vec::new(),
             topics: Vec::new(),
             has_pending_offsets: view.has_pending,
@@ -111,6 +112,7 @@ impl Groups {
                 label: member.label,
                 session_timeout_ms: member.session_timeout_ms,
                 topics: member.topics,
+                pattern: member.pattern,
                 last_seen: member.last_seen,
             });
         }

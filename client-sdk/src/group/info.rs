@@ -16,6 +16,9 @@ pub struct GroupMember {
     pub session_timeout_ms: u64,
     /// The names of the topics that the member consumes.
     pub topics: Vec<String>,
+    /// The regular expression by which a Kafka member subscribes. `topics` includes its matches.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pattern: Option<String>,
     /// Where the group's log has the member's latest heartbeat or commit. While the member runs,
     /// this rises at least once in each session timeout. `None` for a classic Kafka member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -85,6 +88,10 @@ pub struct GroupInfo {
     pub generation: u64,
     /// Set if the latest members were Kafka clients: `consumer`, or for example `connect`.
     pub kafka_protocol_type: Option<String>,
+    /// How routers assign the ranges: `uniform` or `range`. `None` if the latest members did that
+    /// themselves, as with Kafka's classic protocol.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assignor: Option<String>,
     /// The current members.
     pub members: Vec<GroupMember>,
     /// The group's progress in each of its topics.

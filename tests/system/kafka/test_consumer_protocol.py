@@ -199,6 +199,10 @@ def test_a_pattern_finds_a_new_topic_and_the_sdk_takes_its_share(cluster):
             until_share(2)
             described = cluster.json("group describe g")
             assert [it["topics"] for it in described["members"]] == [["orders-eu"]] * 2
+            patterns = {it["id"]: it["pattern"] for it in described["members"] if "pattern" in it}
+            assert patterns == {member.memberid(): "(^orders-.*)"}
+            text = cluster.seam("group describe g")
+            assert "assignor uniform" in text and "orders-eu /(^orders-.*)/" in text
             ranges = described["topics"][0]["ranges"]
             kept = [it["range"] for it in ranges
                     if (it["owner"], it["moving_to"]) == (member.memberid(), None)]

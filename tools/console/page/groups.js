@@ -78,7 +78,8 @@ export function Groups({ place: { filter, first = 0 } }) {
 export function Group({ place: { group: name, first = 0 } }) {
   const reading = useReading('group', { group: name });
   const group = reading.value;
-  const about = group && `${protocolOf(group)} · generation ${group.generation}`;
+  const about = group && [protocolOf(group), group.assignor && `assignor ${group.assignor}`,
+    `generation ${group.generation}`].filter(Boolean).join(' · ');
   const deleted = group?.topics.filter(({ ranges }) => lagOf(ranges) === null) ?? [];
   return html`
     <${Heading} title=${reading.trouble && !group ? 'Group' : name} about=${about}>
@@ -108,9 +109,10 @@ function Lag({ group, history }) {
 
 function Members({ group }) {
   const ranges = rangesOf(group);
-  const rows = group.members.map(({ id, label, topics }) => {
+  const rows = group.members.map(({ id, label, topics, pattern }) => {
     const own = ranges.filter((range) => range.owner === id);
-    return [label, id, topics.join(', '), own.length, number(lagOf(own))];
+    const wanted = pattern ? [...topics, `/${pattern}/`] : topics;
+    return [label, id, wanted.join(', '), own.length, number(lagOf(own))];
   });
   const heads = ['Member', 'Id', 'Topics', 'Ranges', 'Lag'];
   return html`

@@ -31,7 +31,7 @@ const STABLE: &[(&str, &str)] = &[
     (
         "The Kafka listener",
         "[kafka] kafka.listen kafka.advertise kafka.auth kafka.auto_create kafka.replicas \
-         [kafka.tls] kafka.tls.cert kafka.tls.key",
+         kafka.session_timeout_ms [kafka.tls] kafka.tls.cert kafka.tls.key",
     ),
     (
         "The log in etcd",

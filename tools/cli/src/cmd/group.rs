@@ -210,15 +210,20 @@ fn describe(group: &GroupInfo, out: &mut Out) -> Result<()> {
     let name = &group.name;
     let generation = group.generation;
     let kind = group.kafka_protocol_type.as_deref().map(printable);
-    let kind = kind.map_or_else(String::new, |it| format!(", Kafka clients ({it})"));
+    let mut kind = kind.map_or_else(String::new, |it| format!(", Kafka clients ({it})"));
+    if let Some(assignor) = &group.assignor {
+        kind += &format!(", assignor {assignor}");
+    }
     out.line(format!("group {name}, generation {generation}{kind}\n"))?;
     let member_row = |member: &GroupMember| {
         let ranges = group.topics.iter().flat_map(|topic| &topic.ranges);
         let owned = ranges.filter(|range| range.owner.as_ref() == Some(&member.id));
+        let mut topics = member.topics.clone();
+        topics.extend(member.pattern.iter().map(|it| format!("/{it}/")));
         [
             member.id.clone(),
             owned.count().to_string(),
-            member.topics.join(" "),
+            topics.join(" "),
             crate::units::millis(member.session_timeout_ms),
             member.label.clone(),
         ]
