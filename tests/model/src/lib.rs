@@ -7,8 +7,8 @@
 //! of each journal write is a step of its own.
 //!
 //! The model leaves out time, load and reads. The replicas of successors never fail.
-//! `small` has further models, of repairs, disks, the bucket and transactions. `sim model` runs
-//! them all.
+//! `small` has further models, of repairs, disks, the bucket, transactions and groups. `sim model`
+//! runs them all.
 
 #![cfg(feature = "traps")]
 

@@ -38,7 +38,7 @@ enum Command {
     },
     /// Switch on each known bug in turn. Fails if no check catches one.
     Traps(sim::traps::TrapArgs),
-    /// Check rolls, healing, the bucket and transactions in every order of their steps.
+    /// Check rolls, healing, the bucket, transactions and groups in every order of their steps.
     Model(sim::check_model::ModelArgs),
     /// Run one seed or one saved scenario.
     Replay(ReplayArgs),
@@ -142,6 +142,7 @@ fn run(args: &RunArgs) -> Result<()> {
         FaultMode::Kafka => " --faults kafka",
         FaultMode::Transactions => " --faults transactions",
         FaultMode::Bucket => " --faults bucket",
+        FaultMode::Members => " --faults members",
     };
     let summary = campaign.run(|seed, summary| {
         if let Some(violation) = summary.violations.last().filter(|last| last.seed == seed) {

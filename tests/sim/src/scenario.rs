@@ -26,6 +26,7 @@ const NAMED_RULES: &[&str] = &[
     "deletion",
     "priority",
     "protocol",
+    "once",
 ];
 
 /// The number of seeds with which a scenario runs.
@@ -79,7 +80,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(file: &Path) -> Result<T> {
 pub fn rule_of(what: &str) -> String {
     let is_name = |name: &str| {
         let numbered = name
-            .strip_prefix(['R', 'H', 'C', 'T', 'B'])
+            .strip_prefix(['R', 'H', 'C', 'T', 'B', 'G'])
             .is_some_and(|number| number.parse::<u8>().is_ok());
         numbered || NAMED_RULES.contains(&name)
     };

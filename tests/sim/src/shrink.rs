@@ -141,6 +141,7 @@ fn calmer(plan: &Plan) -> Vec<Plan> {
             .iter_mut()
             .for_each(|it| it.hangs_at_probes = false)
     });
+    add(|plan| plan.members.iter_mut().for_each(|it| it.leave_percent = 0));
     add(|plan| plan.candidates = 4);
     add(|plan| plan.load.tail_step_us = 0);
     add(|plan| plan.load.rolls_by_hand = 0);
@@ -163,11 +164,8 @@ fn clients(plan: &Plan) -> Vec<Plan> {
         plans.extend((plan.sizes.clients() < sizes.clients()).then_some(plan));
     };
     add(|plan| {
-        (
-            plan.kafka,
-            plan.sizes.kafka_producers,
-            plan.sizes.kafka_members,
-        ) = (None, 0, 0)
+        (plan.kafka, plan.members) = (None, None);
+        (plan.sizes.kafka_producers, plan.sizes.kafka_members) = (0, 0);
     });
     add(|plan| plan.sizes.kafka_members = plan.sizes.kafka_members.min(1));
     add(|plan| plan.sizes.kafka_producers = 0);

@@ -25,6 +25,17 @@ const BUCKET_TRAPS: [Trap; 8] = [
     Trap::SwapBeforeUpload,
 ];
 
+/// Likewise for the members whose ranges routers assign.
+const MEMBER_TRAPS: [Trap; 7] = [
+    Trap::RevocationReleases,
+    Trap::LateEvictionCounts,
+    Trap::LeaseFromMemory,
+    Trap::PendingRangeAcquired,
+    Trap::FormerOwnerCommits,
+    Trap::LaggingRouterRefuses,
+    Trap::TakeoverEvicts,
+];
+
 /// The options of `sim traps`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct TrapArgs {
@@ -196,6 +207,8 @@ fn try_to_catch(trap: Trap, args: &TrapArgs) -> TrapResult {
     campaign.jobs = args.jobs;
     if BUCKET_TRAPS.contains(&trap) {
         campaign.faults = FaultMode::Bucket;
+    } else if MEMBER_TRAPS.contains(&trap) {
+        campaign.faults = FaultMode::Members;
     }
     let summary = campaign.run(|_, _| ());
     if let Some(violation) = summary.violations.first() {

@@ -40,6 +40,11 @@ fn with_a_failing_bucket_nothing_breaks() {
     check(4_000_000..4_000_050, FaultMode::Bucket);
 }
 
+#[test]
+fn members_of_both_kinds_share_their_ranges_under_faults() {
+    check(5_000_000..5_000_050, FaultMode::Members);
+}
+
 /// Each line of the file has a fault mode, a seed and a description of the bug.
 #[test]
 fn seeds_that_once_failed_now_pass() {
@@ -58,7 +63,7 @@ fn seeds_that_once_failed_now_pass() {
             FaultMode::None | FaultMode::All => Plan::draw_without_kafka(seed, mode),
             FaultMode::Kafka => Plan::draw_uncompacted(seed, mode),
             FaultMode::Transactions => Plan::draw_without_bucket(seed, mode),
-            FaultMode::Bucket => Plan::draw(seed, mode),
+            FaultMode::Bucket | FaultMode::Members => Plan::draw(seed, mode),
         };
         campaign::run_plan(plan, TraceMode::Off)
             .unwrap_or_else(|violation| panic!("{line}: {}", violation.what));

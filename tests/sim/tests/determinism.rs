@@ -22,7 +22,10 @@ fn two_processes_give_the_same_trace() {
     let mut hashes = Vec::new();
     // Seeds 8 and 20 have Kafka clients.
     let ordinary = ["3", "17", "42", "8", "20"].map(|seed| (seed, "all"));
-    for (seed, faults) in ordinary.into_iter().chain([("1", "bucket")]) {
+    for (seed, faults) in ordinary
+        .into_iter()
+        .chain([("1", "bucket"), ("1", "members")])
+    {
         let replay = |flag| sim(&["replay", seed, "--faults", faults, flag]).stdout;
         let (first, second) = (replay("--trace"), replay("--trace"));
         assert!(
@@ -40,5 +43,5 @@ fn two_processes_give_the_same_trace() {
     }
     hashes.sort();
     hashes.dedup();
-    assert_eq!(hashes.len(), 6, "different seeds gave the same trace");
+    assert_eq!(hashes.len(), 7, "different seeds gave the same trace");
 }

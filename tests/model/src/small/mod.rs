@@ -1,4 +1,4 @@
-//! Small models of healing, of the bucket and of transactions, each explored to its last state.
+//! Small models of healing, the bucket, transactions and groups, each explored to its last state.
 //!
 //! `copies` follows one sealed segment through repairs and moves, with metad's real state and
 //! planner. `disks` follows one node through starts from any disk, with its real identity file and
@@ -10,12 +10,15 @@
 //!
 //! `commits` follows one producer's transactions, with the real coordinator, producer table and
 //! filter. `reads` follows one reader across a compaction, with the real filter and rewriter.
+//!
+//! `groups` follows two members and two routers, with the real coordinator and state machine.
 
 mod bucket;
 mod commits;
 mod copies;
 mod disks;
 mod explore;
+mod groups;
 mod leader;
 mod metas;
 mod objects;
@@ -106,6 +109,49 @@ pub const SMALL: &[SmallModel] = &[
         about: "a reader gets any mix of the entries before and after one compaction",
         catches: &[(Trap::FilterCrossesSwap, "T3")],
         check: |more| explore::explore(reads::Reads { writes: 3 + more }, 1),
+    },
+    SmallModel {
+        name: "group-joins",
+        about: "a second member of the SDK joins at another router, under any two faults",
+        catches: &[
+            (Trap::RevocationReleases, "G1"),
+            (Trap::LaggingRouterRefuses, "G2"),
+        ],
+        check: |more| explore::explore(groups::JOINS, 2 + more),
+    },
+    SmallModel {
+        name: "group-kafka",
+        about: "a second Kafka client joins at another router, under any two faults",
+        catches: &[],
+        check: |more| explore::explore(groups::KAFKA, 2 + more),
+    },
+    SmallModel {
+        name: "group-leases",
+        about: "two members of the SDK and their routers fall silent, under any two faults",
+        catches: &[
+            (Trap::LateEvictionCounts, "G2"),
+            (Trap::LeaseFromMemory, "G5"),
+            (Trap::TakeoverEvicts, "G2"),
+        ],
+        check: |more| explore::explore(groups::LEASES, 2 + more),
+    },
+    SmallModel {
+        name: "group-mixed",
+        about: "members of both kinds and their routers fall silent, under any two faults",
+        catches: &[],
+        check: |more| explore::explore(groups::MIXED, 2 + more),
+    },
+    SmallModel {
+        name: "group-commits",
+        about: "a member commits, seeks or leaves as its range moves, under any two faults",
+        catches: &[(Trap::FormerOwnerCommits, "G3")],
+        check: |more| explore::explore(groups::COMMITS, 2 + more),
+    },
+    SmallModel {
+        name: "group-pending",
+        about: "a member commits in a transaction as its range moves, under any two faults",
+        catches: &[(Trap::PendingRangeAcquired, "G4")],
+        check: |more| explore::explore(groups::PENDING, 2 + more),
     },
 ];
 

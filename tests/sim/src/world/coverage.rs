@@ -39,6 +39,8 @@ enum Required {
     WithTransactions,
     /// Campaigns in which every seed has a bucket.
     WithBucket,
+    /// Campaigns in which every seed has members whose ranges routers assign.
+    WithMembers,
     /// No campaign. The situation is too rare and is only counted.
     Never,
 }
@@ -175,6 +177,17 @@ situations! {
     CommitUnanswered Never "a producer never learns the outcome of its commit",
     GroupLogRecovered WithFaults "the Kafka group's log is recovered",
     GroupLogLost Never "an operator accepts a loss in the Kafka group's log",
+    RangeReleased WithMembers "a member releases a revoked range",
+    KindsMix WithMembers "a range passes between the SDK and a Kafka client",
+    MemberChangesRouter WithMembers "a member has ranges after it gave up its router",
+    RivalTargets WithMembers "two routers run the assignor for the same change",
+    MemberEvicted WithMembers "a member with ranges hears of its eviction",
+    LeaseRegained WithMembers "a member keeps its term although its lease has ended",
+    MemberCommitFenced WithMembers "the commit of a former owner lands in the group's log",
+    LateEviction Never "an eviction lands after its member's next entry",
+    EvictedClientFetches Never "a Kafka client gets records after its range has moved",
+    WorkersChecked WithMembers "members copy a topic in transactions under faults",
+    WorkerCommitFails WithMembers "the transaction of such a member fails",
     BucketHangs WithBucket "a call of the bucket hangs",
     BucketRenamed WithBucket "a call meets a renamed bucket",
     OtherBucket WithBucket "a node uses another bucket",
@@ -243,10 +256,11 @@ impl Coverage {
     /// Returns the situations that `mode` requires and whose count is 0.
     pub fn missing(&self, mode: FaultMode) -> impl Iterator<Item = Situation> + '_ {
         let due = move |state: &Situation| match state.required() {
-            Required::Always => !matches!(mode, FaultMode::Transactions | FaultMode::Bucket),
+            Required::Always => matches!(mode, FaultMode::None | FaultMode::All | FaultMode::Kafka),
             Required::WithFaults => matches!(mode, FaultMode::All | FaultMode::Kafka),
             Required::WithTransactions => mode == FaultMode::Transactions,
             Required::WithBucket => mode == FaultMode::Bucket,
+            Required::WithMembers => mode == FaultMode::Members,
             Required::Never => false,
         };
         Situation::ALL

@@ -4,7 +4,8 @@
 //! `servers` starts the services, `clients` and `operator` use them, and `inject` breaks them as
 //! the seed's `plan` says. `probe` shows every step of the cores to the `oracle`, and `settle` ends
 //! the run. `episodes` destroy data each time that the cluster has healed. A violation panics, and
-//! the campaign reports the seed. Some plans also have the clients of `kafka`, or a `bucket`.
+//! the campaign reports the seed. Some plans also have the clients of `kafka`, a group's `members`,
+//! or a `bucket`.
 //!
 //! In these modules `n` is the index of a process among those of its kind, from 0. Times are
 //! microseconds since the start of the run.
@@ -26,6 +27,7 @@ mod inject;
 mod journal_harm;
 pub mod kafka;
 mod maintenance;
+pub mod members;
 mod metalog;
 mod observe;
 mod operator;

@@ -8,6 +8,7 @@ use super::bucket::{self, plan::BucketPlan};
 use super::compaction::{self, CompactionPlan};
 use super::fault::Fault;
 use super::kafka::{self, plan::KafkaPlan};
+use super::members::{self, plan::MembersPlan};
 use super::process::Proc;
 use super::rng::Rng;
 use super::{draw_episodes, draw_faults, draw_growth};
@@ -26,6 +27,7 @@ pub struct Sizes {
     /// Every second one, from the first on, is idempotent.
     #[serde(default)]
     pub kafka_producers: u8,
+    /// The members of the group. They are classic ones, unless the plan has `members`.
     #[serde(default)]
     pub kafka_members: u8,
 }
@@ -198,6 +200,9 @@ pub enum FaultMode {
     Transactions,
     /// Like `all`, but every seed has a bucket, and not only every third.
     Bucket,
+    /// Like `all`, but every seed has members whose ranges routers assign, and not only every
+    /// fourth.
+    Members,
 }
 
 /// Everything that determines a run.
@@ -211,6 +216,9 @@ pub struct Plan {
     /// If set, the routers serve Kafka clients, and `sizes` has at least one member of a group.
     #[serde(default)]
     pub kafka: Option<KafkaPlan>,
+    /// If set, routers assign the ranges of that group.
+    #[serde(default)]
+    pub members: Option<MembersPlan>,
     /// If set, the topic is compacted.
     #[serde(default)]
     pub compaction: Option<CompactionPlan>,
@@ -268,11 +276,12 @@ impl Plan {
     /// Derives the plan of `seed`.
     pub fn draw(seed: u64, mode: FaultMode) -> Plan {
         let mut plan = Plan::draw_without_bucket(seed, mode);
+        members::plan::draw(&mut plan, mode, &mut Rng::new(seed, 120));
         bucket::plan::draw(&mut plan, mode, &mut Rng::new(seed, 103));
         plan
     }
 
-    /// Derives the plan of `seed` with nodes that have no bucket.
+    /// Derives the plan of `seed` without a bucket, and without members whose ranges routers assign.
     pub fn draw_without_bucket(seed: u64, mode: FaultMode) -> Plan {
         if mode == FaultMode::Transactions {
             return kafka::transactions::draw(seed);
@@ -291,7 +300,7 @@ impl Plan {
         if seed % 7 == 3 {
             draw_growth::draw(&mut plan, mode, &mut Rng::new(seed, 91));
         }
-        if mode == FaultMode::Kafka || seed.is_multiple_of(4) {
+        if mode == FaultMode::Kafka || (seed.is_multiple_of(4) && mode != FaultMode::Members) {
             kafka::plan::draw(&mut plan, mode, &mut Rng::new(seed, 82));
         }
         plan
@@ -317,6 +326,7 @@ impl Plan {
             topic: draw_topic(&mut rng, &load, mode),
             load,
             kafka: None,
+            members: None,
             compaction: None,
             bucket: None,
             net: draw_net(&mut rng),
@@ -423,20 +433,23 @@ fn draw_topic(rng: &mut Rng, load: &LoadPlan, mode: FaultMode) -> TopicConfig {
         FaultMode::None => rng.pick(&[(3, 2), (3, 2), (3, 2), (3, 3), (2, 2), (4, 3), (1, 1)]),
         // `draw_corruption` destroys no disk where the recovery quorum is smaller than the ack
         // quorum.
-        FaultMode::All | FaultMode::Kafka | FaultMode::Transactions | FaultMode::Bucket => rng
-            .pick(&[
-                (3, 2),
-                (3, 2),
-                (3, 2),
-                (3, 2),
-                (4, 2),
-                (5, 3),
-                (5, 3),
-                (1, 1),
-                (3, 3),
-                (2, 2),
-                (4, 3),
-            ]),
+        FaultMode::All
+        | FaultMode::Kafka
+        | FaultMode::Transactions
+        | FaultMode::Bucket
+        | FaultMode::Members => rng.pick(&[
+            (3, 2),
+            (3, 2),
+            (3, 2),
+            (3, 2),
+            (4, 2),
+            (5, 3),
+            (5, 3),
+            (1, 1),
+            (3, 3),
+            (2, 2),
+            (4, 3),
+        ]),
     };
     let records = u64::from(load.batches) * u64::from(load.max_records + 1) / 2;
     TopicConfig {

@@ -11,6 +11,7 @@ use super::trace::trace;
 use super::{MS, World, after};
 use crate::host::{self, Seen};
 use metad_core::{Answer, Command};
+use seamlog_sdk_core::group::member::Member;
 use seamlog_wire::identity::Verdict;
 use seamlog_wire::meta::MetaItem;
 use seamlog_wire::msg::{FromSegd, Peer};
@@ -79,6 +80,9 @@ impl World {
                     trace!(self, "{who:?} tail {effect:?}");
                 }
             }
+            (Proc::Client(_), seen) if core.is::<Member>() => {
+                self.see_sdk_member(who, cast(core), seen);
+            }
             (Proc::Client(n), Seen::Stepped) => {
                 if let Some(producer) = core.downcast_ref::<seamlog::unstable::ProducerCore>() {
                     producer.assert_invariants();
@@ -86,8 +90,8 @@ impl World {
                 // Only the core knows where a consumer starts that has received nothing yet.
                 if let Some(tail) = core.downcast_ref::<seamlog_sdk_core::tail::Tail>()
                     && let Some(index) = n.checked_sub(self.plan.sizes.producers)
+                    && let Some(consumer) = self.consumers.get_mut(usize::from(index))
                 {
-                    let consumer = &mut self.consumers[usize::from(index)];
                     consumer.next = consumer.next.or(tail.next_offset());
                 }
             }
@@ -430,6 +434,7 @@ impl World {
                 self.reached(Situation::LossOverrules, overruled);
                 if self.is_group_log(view.spec.range) {
                     self.oracle.commits.loss_accepted();
+                    self.oracle.members.loss_accepted();
                     self.reached(Situation::GroupLogLost, true);
                 }
             }

@@ -239,7 +239,7 @@ async fn run_metad(n: u8) {
         rules.extend(plan.kafka.map(|_| "allow User:* all group:*"));
         let has_drill = plan
             .kafka
-            .is_some_and(|it| it.drill == Some(Drill::Transactions));
+            .is_some_and(|it| matches!(it.drill, Some(Drill::Transactions | Drill::Workers)));
         rules.extend(has_drill.then_some("allow User:* write transactional-id:*"));
         settings["access"] = json!({
             "admins": [format!("{:?}", Proc::Client(0))],
@@ -272,6 +272,9 @@ async fn run_router(n: u8) {
         let replicas = plan.topic.replicas.min(2 * plan.topic.ack_quorum - 1);
         settings["kafka"] =
             json!({ "listen": kafka::addr(who), "auth": "none", "replicas": replicas });
+    }
+    if let Some(members) = plan.members {
+        settings["kafka"]["session_timeout_ms"] = json!(members.session_ms);
     }
     let router = router::Server::start(config(who, settings)).await;
     let _running = router.expect("the router starts");

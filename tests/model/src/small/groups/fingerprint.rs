@@ -101,6 +101,7 @@ impl<H: Hasher> Fingerprint<'_, H> {
         self.add(member.lease.since(now));
         self.add(member.held.map(|it| it.map(|hold| hold.is_revoked)));
         self.add((member.waiting).map(|(_, at)| now.since(at).min(SESSION_MS * 1_000)));
+        self.add(member.waiting.is_some() && member.is_logged_in(&self.state.log.group));
         self.rank([member.epoch]);
         self.rank(member.held.map(|it| it.map(|hold| hold.term)));
         self.rank(member.released);

@@ -91,6 +91,8 @@ impl Log {
             }
             if new.owner.is_some() && (new.owner, new.term) != (old.owner, old.term) {
                 assert!(new.term > *latest, "G1: a term does not rise");
+                let is_pending = before.pending_ranges().contains(&key_of(range));
+                assert!(!is_pending, "G4: a term begins over a pending offset");
                 *latest = new.term;
             }
         }
@@ -104,7 +106,7 @@ impl Log {
         let range = ownership(before, MOVING);
         assert!(
             (range.owner, range.term) == (Some(by.member), term),
-            "commit: a former owner's commit counts"
+            "G3: a former owner's commit counts"
         );
         self.has_added |= matches!(change, Change::Pending { .. });
     }
@@ -138,7 +140,7 @@ impl Log {
         );
         assert!(
             !is_commit || self.terms[MOVING] == term,
-            "commit: a new owner has started below an offset that a transaction commits"
+            "G4: a new owner has started below an offset that a transaction commits"
         );
     }
 

@@ -8,6 +8,7 @@ use router_core::group::{Action, Call, Released};
 use seamlog_group::kafka::{PendingCommits, RangeCommit, TopicCommits};
 use seamlog_group::member::{Assignment, Caller, MemberAnswer, Refusal};
 use seamlog_group::membership::{MemberKind, MemberSpec};
+use seamlog_group::state::Group;
 use seamlog_wire::txn::{Instance, Origin};
 use seamlog_wire::{Offset, ProducerId, Tick};
 
@@ -67,6 +68,8 @@ pub struct Member {
     pub released: [Option<u64>; RANGES],
     /// The request under way, and when the member sent it.
     pub waiting: Option<(Request, Tick)>,
+    /// Where the log ended when the member sent that request.
+    pub asked_at: Offset,
     /// Whether it has had no answer since the last tick.
     pub is_due: bool,
     /// For a Kafka client, by when it needs its next answer.
@@ -86,6 +89,7 @@ impl Member {
             held: [None; RANGES],
             released: [None; RANGES],
             waiting: None,
+            asked_at: Offset(0),
             is_due: true,
             lease: Tick(0),
             has_lapsed: false,
@@ -100,6 +104,12 @@ impl Member {
             epoch: self.epoch,
             ask,
         }
+    }
+
+    /// Whether `group` has an entry for this member that is newer than its latest request.
+    pub fn is_logged_in(&self, group: &Group) -> bool {
+        let mut members = group.membership().members().values();
+        members.any(|it| it.spec.id == IDS[self.index] && it.last_seen >= self.asked_at)
     }
 
     pub fn heartbeat(&mut self) -> Option<Ask> {

@@ -2,7 +2,7 @@
 //!
 //! The group's state machine and the coordinators are the real ones. Time passes in thirds of the
 //! session timeout, and only when all that is not frozen or delayed has done its work. The checks
-//! are G1, G2 and the rules of commits. The goal is a stable assignment among the living members.
+//! are G1 to G5. The goal is a stable assignment among the living members.
 
 mod configs;
 mod fingerprint;
@@ -190,7 +190,9 @@ impl State {
             }
             Step::End(outcome) => {
                 let (phase, term) = self.txn?;
-                only_if(phase == Phase::Added || (phase, outcome) == (Phase::Sent, Outcome::Abort))?;
+                only_if(
+                    phase == Phase::Added || (phase, outcome) == (Phase::Sent, Outcome::Abort),
+                )?;
                 self.log.end_transaction(outcome, term);
                 self.txn = Some((Phase::Ended, term));
             }
@@ -225,7 +227,9 @@ impl State {
                 self.run(router);
             }
             Step::Resume(member) => self.members[member].pass(Life::Paused, Life::Running)?,
-            Step::Arrive(index) => match (index < self.late.len()).then(|| self.late.remove(index))? {
+            Step::Arrive(index) => match (index < self.late.len())
+                .then(|| self.late.remove(index))?
+            {
                 Late::Request { router, request } => self.deliver(router, request),
                 Late::Entries(entries) => drop(self.log.append(&entries, self.now, &self.members)),
             },
@@ -269,6 +273,7 @@ impl State {
         self.sent += 1;
         let (router, request) = (member.router, member.request(self.sent, ask));
         member.waiting = (ask != Ask::Leave).then_some((request, self.now));
+        member.asked_at = self.log.group.next();
         self.deliver(router, request);
         Some(())
     }
@@ -292,7 +297,15 @@ impl State {
         let Some(task) = task.filter(|it| !self.is_frozen[router] && it.is_due(self.now)) else {
             return;
         };
-        for (request, answer) in Rc::make_mut(task).plan(self.now) {
+        let task = Rc::make_mut(task);
+        for (request, answer) in task.plan(self.now) {
+            let member = &self.members[request.member];
+            if matches!(answer, MemberAnswer::Assigned(_))
+                && member.waiting.is_some_and(|it| it.0 == request)
+            {
+                let is_logged = member.is_logged_in(&task.view);
+                assert!(is_logged, "G5: a router answers without an entry");
+            }
             if let MemberAnswer::Refused(Refusal::UnknownMember | Refusal::FencedEpoch) = answer {
                 let is_member = self.log.has(request.member, request.epoch);
                 assert!(!is_member, "G2: a router turns a member away");

@@ -143,7 +143,8 @@ async fn use_restored_cluster(prefixes: Vec<Prefix>, newest: DatedName) {
         let mut visitor = Visitor::new(OPERATOR, GROUP);
         let found = visitor.committed().await;
         world(|world| {
-            let is_old = world.oracle.commits.was_sent(0, Offset(found as u64));
+            let (oracle, offset) = (&world.oracle, Offset(found as u64));
+            let is_old = oracle.commits.was_sent(0, offset) || oracle.members.was_sent(0, offset);
             assert!(is_old || found == -1, "B5: nobody has committed {found}");
             world.reached(Situation::GroupRestored, is_old);
         });

@@ -10,7 +10,7 @@ use crate::world::plan::{FaultMode, Plan};
 use crate::world::process::{Proc, index_of};
 use crate::world::rng::Rng;
 use crate::world::servers::{draw, peers};
-use crate::world::{MS, World, maintenance, plan, world};
+use crate::world::{MS, World, maintenance, members, plan, world};
 use router_core::forwarder::Effect;
 use seamlog::{Client, ClientConfig};
 use seamlog_group::topic_of;
@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-pub(super) const OPERATOR: Proc = Proc::Client(0);
+pub const OPERATOR: Proc = Proc::Client(0);
 const GROUP: &str = "drill";
 const LIMIT_US: u64 = 180_000 * MS;
 /// How long a drill waits for a takeover, which not every cluster has the processes for.
@@ -38,22 +38,35 @@ pub enum Drill {
     IdleGroups,
     /// Clients of both protocols run transactions on a new topic, under random faults.
     Transactions,
+    /// Members of the SDK copy a topic in transactions, under random faults.
+    Workers,
 }
 
 impl Drill {
     pub fn draw(plan: &Plan, mode: FaultMode) -> Option<Drill> {
         let mut rng = Rng::new(plan.seed, 87);
-        let has_spares = plan.topic.replicas >= 3 && plan.topic.ack_quorum >= 2;
-        match rng.below(20) {
-            _ if mode == FaultMode::None || plan.delete_after_us.is_some() => None,
-            0..3 => Some(Drill::Deletion),
-            3..6 if has_spares => Some(Drill::StaleRead {
+        let drill = match rng.below(20) {
+            0..3 => Drill::Deletion,
+            3..6 => Drill::StaleRead {
                 as_member: rng.percent(50),
-            }),
-            6 => Some(Drill::NewReader),
-            7 if has_spares && plan.sizes.segds <= 4 => Some(Drill::IdleGroups),
-            8..14 if has_spares && plan.upgrade_at_us.is_none() => Some(Drill::Transactions),
-            _ => None,
+            },
+            6 => Drill::NewReader,
+            7 => Drill::IdleGroups,
+            8..14 => Drill::Transactions,
+            _ => return None,
+        };
+        drill.fits(plan, mode).then_some(drill)
+    }
+
+    /// Returns whether the cluster of `plan` can run this drill.
+    pub fn fits(self, plan: &Plan, mode: FaultMode) -> bool {
+        let has_spares = plan.topic.replicas >= 3 && plan.topic.ack_quorum >= 2;
+        match self {
+            _ if mode == FaultMode::None || plan.delete_after_us.is_some() => false,
+            Drill::Deletion | Drill::NewReader => true,
+            Drill::StaleRead { .. } => has_spares,
+            Drill::IdleGroups => has_spares && plan.sizes.segds <= 4,
+            Drill::Transactions | Drill::Workers => has_spares && plan.upgrade_at_us.is_none(),
         }
     }
 
@@ -67,6 +80,7 @@ impl Drill {
                 Drill::NewReader => new_reader(visitor).await,
                 Drill::IdleGroups => idle_groups(client).await,
                 Drill::Transactions => super::transactions::run(client).await,
+                Drill::Workers => members::workers::run(client).await,
             }
             done.send(()).expect("the run waits");
         });
@@ -88,7 +102,7 @@ impl World {
     }
 }
 
-pub(super) fn head_of(topic: &str) -> Option<SegmentView> {
+pub fn head_of(topic: &str) -> Option<SegmentView> {
     world(|world| {
         let range = world.meta.topic_named(topic)?.ranges[0];
         world.meta.segment(world.meta.range(range)?.head?)
@@ -113,7 +127,7 @@ fn metads() -> Vec<Proc> {
 }
 
 /// Cuts `some` from the rest of `others`, until the network is healed.
-pub(super) fn cut(some: &[Proc], others: &[Proc]) {
+pub fn cut(some: &[Proc], others: &[Proc]) {
     for &a in some {
         for &b in others.iter().filter(|it| !some.contains(it)) {
             host::cut(a, b);

@@ -5,9 +5,9 @@
 //! they see to the oracle. `plan` draws them and their faults, and `progress` ends their run.
 //! Some runs end with a `long_cut`, which checks who leads.
 
-mod client;
+pub(super) mod client;
 pub mod drills;
-mod fetch;
+pub(super) mod fetch;
 mod long_cut;
 mod member;
 pub mod plan;
@@ -38,11 +38,13 @@ pub async fn run(n: u8) {
     let index = n - sizes.sdk_clients();
     if index < sizes.kafka_producers {
         producer::run(n, index.is_multiple_of(2)).await;
+    } else if super::plan().members.is_some() {
+        super::members::run(Proc::Client(n), index - sizes.kafka_producers).await;
     } else {
         member::run(n).await;
     }
 }
 
-fn settings() -> KafkaPlan {
+pub(super) fn settings() -> KafkaPlan {
     super::plan().kafka.expect("the plan has Kafka clients")
 }

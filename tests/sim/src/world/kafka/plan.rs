@@ -83,7 +83,7 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
     }
 }
 
-fn draw_fault(sizes: Sizes, rng: &mut Rng) -> Fault {
+pub(in crate::world) fn draw_fault(sizes: Sizes, rng: &mut Rng) -> Fault {
     let routers = Vec::from_iter((0..sizes.routers).map(Proc::Router));
     let clients = Vec::from_iter((sizes.sdk_clients()..sizes.clients()).map(Proc::Client));
     let router = rng.pick(&routers);

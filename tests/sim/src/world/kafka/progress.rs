@@ -5,6 +5,7 @@ use super::GROUP_LOG;
 use crate::host;
 use crate::world::clients::{retry, wait_until};
 use crate::world::coverage::Situation;
+use crate::world::members::SentRequest;
 use crate::world::oracle::CommitId;
 use crate::world::process::Proc;
 use crate::world::settle::Stage;
@@ -19,18 +20,20 @@ pub struct GroupProgress {
     /// The range of the group's log, once a router has created it.
     pub log: Option<RangeId>,
     /// The number of members that have made their last request.
-    pub(super) finished: u8,
+    pub(in crate::world) finished: u8,
     /// The stage of each member's last good heartbeat.
     heartbeats: BTreeMap<Proc, Stage>,
     /// The router that confirmed the last commit.
     coordinator: Option<Proc>,
+    /// The request under way of each member of the SDK, by the member's id.
+    pub(in crate::world) requests: BTreeMap<String, SentRequest>,
     is_audited: bool,
     /// The segment to which a router has last sent an append in the drill.
     pub(super) last_append: Option<SegmentId>,
 }
 
 impl World {
-    pub(super) fn note_heartbeat(&mut self, member: Proc) {
+    pub(in crate::world) fn note_heartbeat(&mut self, member: Proc) {
         self.group.heartbeats.insert(member, self.stage);
     }
 
@@ -55,15 +58,16 @@ impl World {
         }
         let present = group.heartbeats.values().filter(|it| **it == self.stage);
         let absent = usize::from(members) - present.count();
-        (absent > 0).then(|| format!("{absent} Kafka members are not in their group"))
+        (absent > 0).then(|| format!("{absent} members are not in their group"))
     }
 
     /// Describes the group's lag in a partition that ends at `end`, while the members run.
     pub(in crate::world) fn group_lag(&self, partition: u32, end: Offset) -> Option<String> {
         self.plan.kafka?;
         let at = self.oracle.commits.last_confirmed(partition);
+        let at = at.or(self.oracle.members.committed(partition));
         (at < Some(end) && self.stage != Stage::FinalRead)
-            .then(|| format!("the Kafka group is at {at:?} of {end} in partition {partition}"))
+            .then(|| format!("the group is at {at:?} of {end} in partition {partition}"))
     }
 }
 
@@ -86,6 +90,9 @@ pub async fn audit(client: Client) {
     world(|world| {
         let fenced = world.oracle.commits.check_log(&entries);
         world.reached(Situation::KafkaCommitFenced, fenced > 0);
+        if world.plan.members.is_some() {
+            world.audit_members(&entries);
+        }
         let log = world.group.log.expect("the operator has read it");
         for by_recovery in Vec::from_iter(world.meta.history(log, 0).map(|it| it.by_recovery)) {
             world.reached(Situation::GroupLogRecovered, by_recovery);

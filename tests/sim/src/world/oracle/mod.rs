@@ -12,6 +12,7 @@ mod decided;
 mod fetches;
 mod health;
 mod log;
+mod members;
 mod objects;
 mod precautions;
 mod promises;
@@ -22,6 +23,7 @@ mod zones;
 
 pub use commits::CommitId;
 pub use log::SeenLog;
+pub use members::{Answered, MemberCommit, Term};
 pub use records::{RecordId, Resend};
 
 use super::plan::Plan;
@@ -49,6 +51,8 @@ pub struct Oracle {
     pub copies: copies::Copies,
     /// What metad's leader says about copies.
     pub health: health::Health,
+    /// The members whose ranges routers assign.
+    pub members: members::Members,
     /// What has happened to each object in the bucket.
     pub objects: objects::Objects,
     /// What the compactions have read and replaced.
@@ -72,6 +76,7 @@ impl Oracle {
             commits: Default::default(),
             copies: Default::default(),
             health: Default::default(),
+            members: members::Members::new(plan),
             objects: Default::default(),
             compactions: Default::default(),
             records: Records::default(),

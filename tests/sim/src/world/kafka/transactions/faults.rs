@@ -27,7 +27,8 @@ pub async fn inject(client: &Client, topic: &TopicConfig) {
     }
 }
 
-async fn strike(client: &Client, may_lose_disk: &mut bool) {
+/// Injects one fault of the servers, and returns when it is over.
+pub async fn strike(client: &Client, may_lose_disk: &mut bool) {
     let sizes = plan().sizes;
     let (kind, for_us, router, node) = draw(OPERATOR, |rng| {
         let router = Proc::Router(rng.below(sizes.routers.into()) as u8);

@@ -1,7 +1,7 @@
 //! The drill of transactions: the load and the checks of `loadgen verify --transactions`, under
 //! random faults. A Kafka `writer` and a Kafka `reader` join the SDK's clients on the same ranges.
 
-mod faults;
+pub(in crate::world) mod faults;
 mod reader;
 mod writer;
 
