@@ -148,7 +148,9 @@ impl Request {
         };
         self.needs_renewal |= liveness.hear(now, by.member, member);
         let holdings = index.holdings(by.member);
-        if self.enter(Stage::Act, Stage::Update)
+        // A client sends its list only once, and a router that lags learns of a revocation later.
+        let has_list = matches!(self.call.action, Action::Heartbeat(Released::AllBut(_)));
+        if (self.enter(Stage::Act, Stage::Update) || has_list)
             && let Some(change) = self.own_change(by, holdings)
         {
             return Step::Write(change);

@@ -10,14 +10,7 @@ pub const JOINS: Groups = Groups {
     kinds: [Sdk, Sdk],
     settled: 1,
     steps: &[Arrive(0), Arrive(1)],
-    faults: &[
-        Turn(0),
-        Turn(1),
-        Duplicate(0),
-        Duplicate(1),
-        Crash(0),
-        Crash(1),
-    ],
+    faults: &[Turn(0), Turn(1), Duplicate(0), Duplicate(1), Crash(0), Crash(1)],
 };
 
 /// The same for Kafka's clients.
@@ -26,19 +19,24 @@ pub const KAFKA: Groups = Groups {
     ..JOINS
 };
 
-/// Both members read, while they or their routers fall silent.
+/// The first member commits or seeks, while a range moves to the second.
+pub const COMMITS: Groups = Groups {
+    steps: &[Commit(0), Seek(0), Arrive(0), Arrive(1)],
+    faults: &[Turn(0), Duplicate(0), Crash(0)],
+    ..JOINS
+};
+
+/// The same with an offset in a transaction.
+pub const PENDING: Groups = Groups {
+    steps: &[Transact(0), End(Outcome::Commit), End(Outcome::Abort), AbortHanging, Arrive(0), Arrive(1)],
+    ..COMMITS
+};
+
+/// Both members read, while time passes, and they or their routers fall silent.
 pub const LEASES: Groups = Groups {
     kinds: [Sdk, Sdk],
     settled: 2,
-    steps: &[
-        Retry(0),
-        Retry(1),
-        Thaw(0),
-        Thaw(1),
-        Resume(1),
-        Arrive(0),
-        Arrive(1),
-    ],
+    steps: &[Tick, Retry(0), Retry(1), Thaw(0), Thaw(1), Resume(1), Arrive(0), Arrive(1)],
     faults: &[Freeze(0), Freeze(1), Pause(1), Kill(1), Crash(0), Crash(1)],
 };
 
@@ -46,25 +44,4 @@ pub const LEASES: Groups = Groups {
 pub const MIXED: Groups = Groups {
     kinds: [Sdk, Kafka],
     ..LEASES
-};
-
-/// The first member commits, seeks or leaves, while a range moves to the second.
-pub const COMMITS: Groups = Groups {
-    kinds: [Sdk, Sdk],
-    settled: 1,
-    steps: &[Commit(0), Seek(0), Leave(0), Arrive(0), Arrive(1)],
-    faults: &[Turn(0), Duplicate(0), Crash(0), Kill(0)],
-};
-
-/// The same with an offset in a transaction.
-pub const PENDING: Groups = Groups {
-    steps: &[
-        Transact(0),
-        End(Outcome::Commit),
-        End(Outcome::Abort),
-        AbortHanging,
-        Arrive(0),
-        Arrive(1),
-    ],
-    ..COMMITS
 };

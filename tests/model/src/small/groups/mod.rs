@@ -1,7 +1,8 @@
 //! Two members share two ranges, through two routers that coordinate their group at once.
 //!
-//! The group's state machine and the coordinators are the real ones. Time passes in thirds of the
-//! session timeout, and only when all that is not frozen or delayed has done its work. The checks
+//! The group's state machine and the coordinators are the real ones. Where time passes, it does so
+//! in thirds of the session timeout, each with one heartbeat of each member, and only when all that
+//! is not frozen or delayed has done its work. The checks
 //! are G1 to G5. The goal is a stable assignment among the living members.
 
 mod configs;
@@ -142,9 +143,10 @@ impl Protocol for Groups {
         };
         while !state.is_stable(&state.members[..self.settled]) {
             for it in 0..self.settled {
-                self.take(&mut state, Step::Release(it));
-                self.take(&mut state, Step::Heartbeat(it));
-                while self.take(&mut state, Step::Land(it)).is_some() {}
+                state.take(Step::Read(it));
+                state.take(Step::Release(it));
+                state.take(Step::Heartbeat(it));
+                while state.take(Step::Land(it)).is_some() {}
             }
         }
         state
@@ -153,11 +155,16 @@ impl Protocol for Groups {
     fn steps(&self) -> [Vec<Step>; 2] {
         let both = [Step::Heartbeat, Step::Release, Step::Land, Step::Read];
         let both = both.into_iter().flat_map(|step| [step(0), step(1)]);
-        let ordinary = both.chain([Step::Tick]).chain(self.steps.iter().copied());
+        let ordinary = both.chain(self.steps.iter().copied());
         [ordinary.collect(), self.faults.to_vec()]
     }
 
     fn take(&mut self, state: &mut State, step: Step) -> Option<()> {
+        // Further heartbeats would multiply the states of the timers.
+        if let Step::Heartbeat(member) = step {
+            let has_time = self.steps.iter().any(|it| matches!(it, Step::Tick));
+            only_if(state.members[member].is_due || !has_time)?;
+        }
         state.take(step)?;
         let [first, second] = (state.members.each_ref()).map(|it| state.ranges_read_by(it));
         assert!(

@@ -235,9 +235,8 @@ impl Member {
             }
         }
         process(self.who).await;
-        if draw(self.who, |rng| {
-            rng.percent(kafka::settings().commit_percent)
-        }) {
+        let percent = kafka::settings().commit_percent;
+        if draw(self.who, |rng| rng.percent(percent)) {
             self.commit(client, router).await?;
         }
         Some(())

@@ -40,7 +40,8 @@ pub async fn run(who: Proc, index: u8) {
 
 /// Returns when the member must leave: in the final stage, or by chance during the faults.
 async fn until_it_leaves(who: Proc) {
-    if draw(who, |rng| rng.percent(settings().leave_percent)) {
+    let percent = settings().leave_percent;
+    if draw(who, |rng| rng.percent(percent)) {
         host::sleep_us(draw(who, |rng| rng.below(2_500 * MS))).await;
         if world(|world| world.stage == Stage::Faults) {
             return;

@@ -67,10 +67,10 @@ pub async fn run(client: Client) {
 }
 
 fn strike_worker() {
-    let session_us = settings().session_us();
+    let (session_us, workers) = (settings().session_us(), workers());
     let (kind, who, for_us) = draw(OPERATOR, |rng| {
         let for_us = rng.between(0, 2 * session_us);
-        (rng.below(4), rng.pick(&workers()), for_us)
+        (rng.below(4), rng.pick(&workers), for_us)
     });
     match kind {
         0 => crash(who, for_us),
