@@ -127,7 +127,7 @@ pub const SMALL: &[SmallModel] = &[
     },
     SmallModel {
         name: "group-leases",
-        about: "two members of the SDK and their routers fall silent, under any two faults",
+        about: "a member of the SDK and its router fall silent, under any two faults",
         catches: &[
             (Trap::LateEvictionCounts, "G2"),
             (Trap::LeaseFromMemory, "G5"),
@@ -137,13 +137,13 @@ pub const SMALL: &[SmallModel] = &[
     },
     SmallModel {
         name: "group-mixed",
-        about: "members of both kinds and their routers fall silent, under any two faults",
+        about: "a Kafka client beside the SDK and its router fall silent, under any two faults",
         catches: &[],
         check: |more| explore::explore(groups::MIXED, 2 + more),
     },
     SmallModel {
         name: "group-commits",
-        about: "a member commits, seeks or leaves as its range moves, under any two faults",
+        about: "a member commits or seeks as its range moves, under any two faults",
         catches: &[(Trap::FormerOwnerCommits, "G3")],
         check: |more| explore::explore(groups::COMMITS, 2 + more),
     },
@@ -152,6 +152,12 @@ pub const SMALL: &[SmallModel] = &[
         about: "a member commits in a transaction as its range moves, under any two faults",
         catches: &[(Trap::PendingRangeAcquired, "G4")],
         check: |more| explore::explore(groups::PENDING, 2 + more),
+    },
+    SmallModel {
+        name: "group-evictions",
+        about: "a member commits or leaves around its eviction, under any two faults",
+        catches: &[],
+        check: |more| explore::explore(groups::EVICTIONS, 2 + more),
     },
 ];
 

@@ -111,7 +111,12 @@ impl Cluster {
 pub(super) fn run_until_idle() {
     loop {
         let crashed = with(|cluster| std::mem::take(&mut cluster.crashed));
-        seamlog_work::simulated::crash(|| drop(crashed));
+        for process in crashed {
+            // A destructor may spawn a task, which then dies with the runtime.
+            let runtime = process.runtime.handle().clone();
+            let _entered = runtime.enter();
+            seamlog_work::simulated::crash(|| drop(process));
+        }
         with(Cluster::send_outbox);
         let Some(eventfd) = WOKEN.with_borrow(|woken| woken.first().copied()) else {
             return;

@@ -102,6 +102,16 @@ fn a_kafka_client_releases_by_omission_only_what_it_was_told() {
 }
 
 #[test]
+fn a_list_releases_a_range_also_at_a_router_that_has_not_read_its_revocation() {
+    let (mut world, a) = World::with(MemberKind::Kafka);
+    world.assigned(1, join(spec("b", MemberKind::Kafka)));
+    let told = world.assigned(1, heartbeat("a", a.epoch));
+    assert_eq!(ranges(&told), [(0, false), (1, true)]);
+    let after = world.assigned(0, listing("a", a.epoch, &[0]));
+    assert_eq!(ranges(&after), [(0, false)]);
+}
+
+#[test]
 fn a_static_member_keeps_its_ranges_across_a_restart_and_fences_its_predecessor() {
     for kind in [MemberKind::Kafka, MemberKind::Sdk] {
         let instance = Some("worker-0".to_owned());

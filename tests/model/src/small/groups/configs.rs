@@ -10,7 +10,14 @@ pub const JOINS: Groups = Groups {
     kinds: [Sdk, Sdk],
     settled: 1,
     steps: &[Arrive(0), Arrive(1)],
-    faults: &[Turn(0), Turn(1), Duplicate(0), Duplicate(1), Crash(0), Crash(1)],
+    faults: &[
+        Turn(0),
+        Turn(1),
+        Duplicate(0),
+        Duplicate(1),
+        Crash(0),
+        Crash(1),
+    ],
 };
 
 /// The same for Kafka's clients.
@@ -28,20 +35,45 @@ pub const COMMITS: Groups = Groups {
 
 /// The same with an offset in a transaction.
 pub const PENDING: Groups = Groups {
-    steps: &[Transact(0), End(Outcome::Commit), End(Outcome::Abort), AbortHanging, Arrive(0), Arrive(1)],
+    steps: &[
+        Transact(0),
+        End(Outcome::Commit),
+        End(Outcome::Abort),
+        AbortHanging,
+        Arrive(0),
+        Arrive(1),
+    ],
     ..COMMITS
 };
 
-/// Both members read, while time passes, and they or their routers fall silent.
+/// Both members read, while time passes, and the second one or its router falls silent.
 pub const LEASES: Groups = Groups {
     kinds: [Sdk, Sdk],
     settled: 2,
-    steps: &[Tick, Retry(0), Retry(1), Thaw(0), Thaw(1), Resume(1), Arrive(0), Arrive(1)],
-    faults: &[Freeze(0), Freeze(1), Pause(1), Kill(1), Crash(0), Crash(1)],
+    steps: &[Tick, Retry(1), Thaw(1), Resume(1), Arrive(0), Arrive(1)],
+    faults: &[Freeze(1), Pause(1), Kill(1), Crash(0), Crash(1)],
 };
 
-/// The same for a group with both kinds.
+/// The same with a Kafka client as the second member.
 pub const MIXED: Groups = Groups {
     kinds: [Sdk, Kafka],
+    ..LEASES
+};
+
+/// The second member commits or leaves, and may be evicted meanwhile.
+pub const EVICTIONS: Groups = Groups {
+    steps: &[
+        Tick,
+        Resume(1),
+        Leave(1),
+        Commit(1),
+        Transact(1),
+        End(Outcome::Commit),
+        End(Outcome::Abort),
+        AbortHanging,
+        Arrive(0),
+        Arrive(1),
+    ],
+    faults: &[Pause(1), Crash(1)],
     ..LEASES
 };

@@ -253,9 +253,7 @@ impl Member {
                 range,
                 number: hold.token,
             };
-            commits.push(world(|it| {
-                it.oracle.members.commit_sent(&self.id, term, offset)
-            }));
+            commits.push(world(|it| it.see_member_commit(&self.id, term, offset)));
             let partition = OffsetCommitRequestPartition::default()
                 .with_partition_index(range as i32)
                 .with_committed_offset(offset.0 as i64);

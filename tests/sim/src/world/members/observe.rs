@@ -61,10 +61,9 @@ impl World {
                 }
             }
             MemberAction::Commit { offsets } => {
-                let oracle = &mut self.oracle.members;
                 for (key, offset) in offsets {
-                    let term = oracle.latest_term(id, key.range);
-                    commits.push(oracle.commit_sent(id, term, *offset));
+                    let term = self.oracle.members.latest_term(id, key.range);
+                    commits.push(self.see_member_commit(id, term, *offset));
                 }
             }
             MemberAction::Leave => self.oracle.members.leaves(id),
@@ -116,6 +115,12 @@ impl World {
     pub(super) fn see_member_release(&mut self, id: &str, range: u32) {
         self.oracle.members.releases(id, range);
         self.reached(Situation::RangeReleased, true);
+    }
+
+    pub(super) fn see_member_commit(&mut self, id: &str, term: Term, to: Offset) -> MemberCommit {
+        let has_moved = self.oracle.members.is_superseded(term);
+        self.reached(Situation::FormerOwnerCommits, has_moved);
+        self.oracle.members.commit_sent(id, term, to)
     }
 
     pub(super) fn see_member_deliver(

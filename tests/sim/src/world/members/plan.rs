@@ -117,8 +117,8 @@ fn draw_silence(plan: &Plan, members: MembersPlan, rng: &mut Rng) -> Fault {
     let routers = Vec::from_iter((0..sizes.routers).map(Proc::Router));
     let member = Proc::Client(sizes.sdk_clients() + rng.below(sizes.kafka_members.into()) as u8);
     let router = rng.pick(&routers);
-    let who = rng.pick(&[member, router]);
-    let for_us = members.session_us() * rng.pick(&[1, 4, 9, 11, 15]) / 10;
+    let who = rng.pick(&[member, member, router]);
+    let for_us = members.session_us() * rng.pick(&[2, 9, 11, 13, 18]) / 10;
     match rng.below(5) {
         0 | 1 => Fault::Pause { who, for_us },
         2 | 3 => Fault::Crash {

@@ -156,7 +156,12 @@ async fn copy_batch(
             return true;
         }
     }
-    host::sleep_us(draw(who, |rng| rng.below(30 * MS))).await;
+    // A few transactions outlast a hand-over.
+    let most_us = match draw(who, |rng| rng.percent(5)) {
+        true => settings().session_us(),
+        false => 30 * MS,
+    };
+    host::sleep_us(draw(who, |rng| rng.below(most_us))).await;
     // The others are dropped, and abort in the background.
     if draw(who, |rng| rng.percent(90)) {
         let has_failed = transaction.commit().await.is_err();

@@ -218,7 +218,8 @@ impl Members {
         Term { range, number }
     }
 
-    fn is_superseded(&self, term: Term) -> bool {
+    /// Returns whether some member has heard of a later term in the same range.
+    pub fn is_superseded(&self, term: Term) -> bool {
         let latest = self.ranges.get(&term.range).and_then(|it| it.latest);
         latest.is_some_and(|(number, _)| number > term.number)
     }
