@@ -85,6 +85,25 @@ fn the_campaign_catches_the_traps_of_the_bucket() {
     }
 }
 
+/// The models catch these traps too, and the other four of members.
+#[test]
+fn the_campaign_catches_traps_of_members() {
+    for (trap, rule) in [
+        ("revocation-releases", "G1"),
+        ("takeover-evicts", "G2"),
+        ("lease-from-memory", "G2"),
+    ] {
+        // An early eviction shows as G1 if the next owner hears of it first.
+        let seed = (0..50).find(|seed| {
+            let output = sim(&format!("replay {seed} --faults members --trap {trap}"));
+            sim::scenario::rule_of(&String::from_utf8_lossy(&output.stderr)) == rule
+        });
+        let seed = seed.unwrap_or_else(|| panic!("{trap} does not break {rule}"));
+        let replay = sim(&format!("replay {seed} --faults members"));
+        assert!(replay.status.success(), "{seed} fails without {trap}");
+    }
+}
+
 #[test]
 fn a_trap_that_is_not_caught_fails_the_command() {
     // This trap lies in Raft, which the simulator replaces.
