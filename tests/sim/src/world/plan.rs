@@ -281,7 +281,7 @@ impl Plan {
         plan
     }
 
-    /// Derives the plan of `seed` without a bucket, and without members whose ranges routers assign.
+    /// Derives the plan of `seed` with neither a bucket nor members whose ranges routers assign.
     pub fn draw_without_bucket(seed: u64, mode: FaultMode) -> Plan {
         if mode == FaultMode::Transactions {
             return kafka::transactions::draw(seed);

@@ -1,5 +1,5 @@
-//! An application with a member of the SDK. It tells the oracle what it gets, and `observe` tells it
-//! what the member says to its routers.
+//! An application with a member of the SDK. It tells the oracle what it gets, and `observe` tells
+//! it what the member says to its routers.
 
 use super::plan::Style;
 use super::{process, settings, until_it_leaves};
