@@ -40,16 +40,16 @@ impl<R> Router<R> {
         Some(watch)
     }
 
-    /// Runs rounds until one writes nothing, and returns their answers.
+    /// Runs cycles until one writes nothing, and returns their answers.
     pub fn run(&mut self, now: Tick, group: &mut Group) -> Vec<(R, MemberAnswer)> {
         let mut answers = Vec::new();
         loop {
-            let round = self.coordinator.plan(now, group);
-            answers.extend(round.answers);
-            if round.entries.is_empty() {
+            let cycle = self.coordinator.plan(now, group);
+            answers.extend(cycle.answers);
+            if cycle.entries.is_empty() {
                 return answers;
             }
-            let outcomes = Vec::from_iter(round.entries.iter().map(|it| append(group, it)));
+            let outcomes = Vec::from_iter(cycle.entries.iter().map(|it| append(group, it)));
             self.coordinator.confirm(now, &outcomes);
         }
     }

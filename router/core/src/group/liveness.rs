@@ -109,7 +109,7 @@ impl Liveness {
         limit.is_some_and(|((since, _), ms)| now >= since.after_ms(ms))
     }
 
-    /// Returns the members to evict, and whether this round must write an entry.
+    /// Returns the members to evict, and whether this cycle must write an entry.
     pub fn check(&mut self, now: Tick, group: &Group) -> (Vec<MemberKey>, bool) {
         if self.due.is_none_or(|due| now < due) {
             return (Vec::new(), false);
@@ -152,7 +152,7 @@ impl Liveness {
         (evicted, suspicions.any(|it| it.confirmed_at.is_none()))
     }
 
-    /// Notes that the router has read back the entries of its round.
+    /// Notes that the router has read back the entries of its cycle.
     pub fn confirm(&mut self, now: Tick) {
         for suspicion in self.suspicions.values_mut() {
             suspicion.confirmed_at.get_or_insert(now);

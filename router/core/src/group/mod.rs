@@ -2,7 +2,7 @@
 //! (ADR 120).
 //!
 //! Each router that has such a member runs a coordinator, so several may act at once. A coordinator
-//! keeps nothing that matters. It works in rounds: [`Coordinator::plan`] returns entries, the shell
+//! keeps nothing that matters. It works in cycles: [`Coordinator::plan`] returns entries, the shell
 //! appends them and reads them back, and [`Coordinator::confirm`] takes their outcomes. An entry
 //! that was read back also proves that the state includes all that happened before the append.
 //!
@@ -37,9 +37,9 @@ pub enum Removal {
     RebalanceTimeout,
 }
 
-/// What a round has decided.
+/// What a cycle has decided.
 #[derive(Debug)]
-pub struct Round<R> {
+pub struct Cycle<R> {
     /// The shell appends these in order, and then calls [`Coordinator::confirm`], unless there are
     /// none. After a failure it must drop the coordinator.
     pub entries: Vec<GroupEntry>,
@@ -55,7 +55,7 @@ pub struct Coordinator<R> {
     watches: BTreeMap<String, (R, u64)>,
     index: Index,
     liveness: Liveness,
-    /// The members that the present round removes, by the index of its entry.
+    /// The members that the present cycle removes, by the index of its entry.
     removals: BTreeMap<usize, (String, Removal)>,
     /// Whether the router has read entries back since it last planned.
     has_read_back: bool,
@@ -80,7 +80,7 @@ pub fn barrier() -> GroupEntry {
 }
 
 impl<R> Coordinator<R> {
-    /// Takes a call between two rounds. Its handle comes back with the answer in a later round.
+    /// Takes a call between two cycles. Its handle comes back with the answer in a later cycle.
     pub fn take(&mut self, call: Call, reply: R) {
         self.requests.push((reply, Request::new(call)));
     }
@@ -122,7 +122,7 @@ impl<R> Coordinator<R> {
         self.index.member(group, id).map(|(_, member)| member)
     }
 
-    /// Returns when the next round is due, unless a call or an entry comes first.
+    /// Returns when the next cycle is due, unless a call or an entry comes first.
     pub fn deadline(&self) -> Option<Tick> {
         if self.requests.is_empty() && !self.has_read_back {
             return self.liveness.deadline();
@@ -130,8 +130,8 @@ impl<R> Coordinator<R> {
         Some(Tick(0))
     }
 
-    /// Decides a round. The shell also calls this whenever it has read others' entries.
-    pub fn plan(&mut self, now: Tick, group: &Group) -> Round<R> {
+    /// Decides a cycle. The shell also calls this whenever it has read others' entries.
+    pub fn plan(&mut self, now: Tick, group: &Group) -> Cycle<R> {
         self.has_read_back = false;
         let has_changed = self.index.follow(group);
         self.liveness.observe(now, group, has_changed);
@@ -177,11 +177,11 @@ impl<R> Coordinator<R> {
             entries.push(barrier());
         }
         self.wake_watches(group, &mut answers);
-        Round { entries, answers }
+        Cycle { entries, answers }
     }
 
-    /// Takes the outcome of each entry of the round. Returns the labels of the members that the
-    /// round has removed.
+    /// Takes the outcome of each entry of the cycle. Returns the labels of the members that the
+    /// cycle has removed.
     pub fn confirm(&mut self, now: Tick, outcomes: &[ApplyOutcome]) -> Vec<(String, Removal)> {
         for (_, request) in &mut self.requests {
             request.confirm(outcomes);

@@ -1,4 +1,4 @@
-//! Takes one call through its rounds: the caller's own change, an update of its subscription, the
+//! Takes one call through its cycles: the caller's own change, an update of its subscription, the
 //! ranges that it can acquire, and the answer.
 
 use super::call::{Action, Call, Released};
@@ -13,7 +13,7 @@ use seamlog_wire::Tick;
 use seamlog_wire::traps::{self, Trap};
 use std::hash::Hash;
 
-/// What a call needs in a round.
+/// What a call needs in a cycle.
 pub enum Step {
     Answer(MemberAnswer),
     Write(Change),
@@ -21,7 +21,7 @@ pub enum Step {
     Expel(Change, String),
     /// The log must show this member alive.
     Renew(MemberKey),
-    /// The round must write something, so that the next one sees the latest state.
+    /// The cycle must write something, so that the next one sees the latest state.
     Barrier,
 }
 
@@ -41,7 +41,7 @@ pub struct Request {
     call: Call,
     /// The first step that is still to come.
     stage: Stage,
-    /// The index of the call's own entry in the present round.
+    /// The index of the call's own entry in the present cycle.
     pub entry: Option<usize>,
     /// The outcome of that entry, unless it has applied.
     failure: Option<ApplyOutcome>,

@@ -161,7 +161,7 @@ impl GroupLog {
         Ok(outcomes.flatten().collect())
     }
 
-    /// Like [`Self::append_unfenced`], for a round of the members whose ranges routers assign. The
+    /// Like [`Self::append_unfenced`], for a cycle of the members whose ranges routers assign. The
     /// log's upkeep goes first.
     pub fn write_for_members(
         &mut self,

@@ -119,7 +119,7 @@ impl World {
         }))
     }
 
-    fn plan(&mut self, router: usize) -> Round<&'static str> {
+    fn plan(&mut self, router: usize) -> Cycle<&'static str> {
         let Router { coordinator, group } = &mut self.routers[router];
         coordinator.plan(self.now, group)
     }
@@ -137,11 +137,11 @@ impl World {
         self.removals.extend(removed);
     }
 
-    /// Runs rounds until the router has nothing to write, and returns their answers.
+    /// Runs cycles until the router has nothing to write, and returns their answers.
     fn settle(&mut self, router: usize) -> Vec<(&'static str, MemberAnswer)> {
         let mut all = Vec::new();
         loop {
-            let Round { entries, answers } = self.plan(router);
+            let Cycle { entries, answers } = self.plan(router);
             all.extend(answers);
             if entries.is_empty() {
                 return all;

@@ -47,7 +47,7 @@ fn a_watch_ends_only_at_news_for_its_member() {
 }
 
 #[test]
-fn a_round_without_a_call_is_followed_by_one_that_wakes_the_watches() {
+fn a_cycle_without_a_call_is_followed_by_one_that_wakes_the_watches() {
     let (mut world, a) = World::with(MemberKind::Sdk);
     let b = world.assigned(1, join(spec("b", MemberKind::Sdk)));
     world.assigned(1, release("a", a.epoch, &[1]));
@@ -61,7 +61,7 @@ fn a_round_without_a_call_is_followed_by_one_that_wakes_the_watches() {
     coordinator.take(leave, "a");
     let mut answered = Vec::new();
     while world.routers[1].coordinator.deadline() <= Some(world.now) {
-        let Round { entries, answers } = world.plan(1);
+        let Cycle { entries, answers } = world.plan(1);
         answered.extend(answers.into_iter().map(|it| it.0));
         world.append(1, entries);
     }

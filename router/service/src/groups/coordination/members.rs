@@ -14,6 +14,7 @@ use router_kafka_core::consumer::Heartbeat;
 use router_kafka_core::group::{Outcome, ResponseError};
 use seamlog_group::entry::Subscription;
 use seamlog_group::member::{Caller, MemberAnswer};
+use seamlog_group::membership::MemberKind;
 use seamlog_group::state::Group;
 use seamlog_transport::clock::Clock;
 use seamlog_wire::codec::LEVEL_OF_0_4;
@@ -75,7 +76,7 @@ impl Members {
         }
     }
 
-    /// Takes a request for the next round.
+    /// Takes a request for the next cycle.
     pub async fn take(
         &mut self,
         log: &mut GroupLog,
@@ -159,25 +160,25 @@ impl Members {
         Ok(need)
     }
 
-    /// Runs one round of the coordinator, whose entries `payer` pays for.
-    pub async fn run_round(
+    /// Runs one cycle of the coordinator, whose entries `payer` pays for.
+    pub async fn run_cycle(
         &mut self,
         clock: Clock,
         name: &str,
         log: &mut GroupLog,
         payer: &Session,
     ) -> Result<(), GroupLogError> {
-        let round = self.coordinator.plan(clock.now(), log.state());
-        for (asker, said) in round.answers {
+        let cycle = self.coordinator.plan(clock.now(), log.state());
+        for (asker, said) in cycle.answers {
             asker.answer(Ok(said));
         }
         if waits_for_transaction(log.state()) {
             log.note_pending();
         }
-        if round.entries.is_empty() {
+        if cycle.entries.is_empty() {
             return Ok(());
         }
-        let outcomes = log.write_for_members(round.entries).await;
+        let outcomes = log.write_for_members(cycle.entries).await;
         log.charge(payer);
         for (member, why) in self.coordinator.confirm(clock.now(), &outcomes?) {
             payer.cluster.process.metrics.group_members_removed.inc();

@@ -63,14 +63,14 @@ impl Task {
             self.coordinator.take(request.call(), request);
             self.taken.push(request);
         }
-        let round = self.coordinator.plan(now, &self.view);
-        for (answered, _) in &round.answers {
+        let cycle = self.coordinator.plan(now, &self.view);
+        for (answered, _) in &cycle.answers {
             let at = self.taken.iter().position(|it| it == answered);
             self.taken.remove(at.expect("a request has one answer"));
         }
         self.has_followed = false;
-        self.appending = (!round.entries.is_empty()).then(|| round.entries.into());
+        self.appending = (!cycle.entries.is_empty()).then(|| cycle.entries.into());
         assert!(!self.is_due(now), "liveness: a coordinator spins");
-        round.answers
+        cycle.answers
     }
 }

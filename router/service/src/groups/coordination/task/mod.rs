@@ -227,10 +227,10 @@ impl<'a> GroupTask<'a> {
         }
         self.flush().await?;
         if let Some(log) = &mut self.log {
-            let round = self
+            let cycle = self
                 .members
-                .run_round(self.clock, self.name, log, &self.payer);
-            round.await?;
+                .run_cycle(self.clock, self.name, log, &self.payer);
+            cycle.await?;
         }
         self.count_memory();
         drop(taken);
