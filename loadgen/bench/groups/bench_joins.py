@@ -1,6 +1,7 @@
 """Measures what the members of a large group feel when another one joins."""
 
 import contextlib
+import random
 import time
 from collections import defaultdict, namedtuple
 from statistics import median
@@ -15,6 +16,7 @@ from . import drivers
 
 SYSTEMS = ("sdk", "librdkafka", "kafka")
 PER_S = 5
+HEARTBEAT_S = 5
 # A window lasts this long after the newcomer's first record.
 AFTER_S = 1
 Delivery = namedtuple("Delivery", "member offset sent at")
@@ -61,6 +63,8 @@ def one_join(driver, seen, topic, members, ranges):
                 for earlier, later in zip(all[known[index] - 1:], all[known[index]:])
                 if earlier.member != later.member}
 
+    # Otherwise each join would follow the heartbeat at which a member got its range back.
+    time.sleep(random.uniform(0, HEARTBEAT_S))
     seen.until_read_by(range(members), ranges)
     known = {index: len(it) for index, it in seen.by_range.items()}
     start = time.time()

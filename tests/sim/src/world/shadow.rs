@@ -185,10 +185,15 @@ impl NodeShadow {
             let lost_entry = (synced.exists && !found.exists) || (synced.sealed && !found.sealed);
             let lost_promise = self.corrupted && found.promised < synced.promised;
             // If a write to a corrupt file fails and has no records, the node drops the write and
-            // marks the file as corrupt. So an empty replica can lose its start and its seal.
+            // marks the file as corrupt. So an empty replica can lose its start, its seal and its
+            // header. Without a header, the node lists a corrupt copy and creates no replica.
+            let is_out_of_service = replica.map_or_else(
+                || node.copy_state(*id) == CopyState::Corrupt,
+                |replica| !replica.tail_known(),
+            );
             let is_spared = self.may_have_failed_writes
                 && synced.start == synced.end
-                && replica.is_some_and(|replica| !replica.tail_known())
+                && is_out_of_service
                 && is_marked_corrupt(node.id(), *id);
             let lost_write = (lost_entry || found.end < synced.end) && !is_spared;
             if (lost_write || lost_promise) && !self.tampered.contains(id) {
