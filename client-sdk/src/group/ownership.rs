@@ -144,7 +144,7 @@ impl Ownership {
         self.ranges.remove(&range);
         self.ranges_changed = true;
         if let Some(at) = self.positions.remove(&range)
-            && at.delivered > at.start.max(committed.unwrap_or_default())
+            && at.delivered > at.began.max(committed.unwrap_or_default())
         {
             self.lost.insert(range, (at.term, at.delivered));
         }
@@ -182,11 +182,8 @@ impl Ownership {
     /// Returns what a commit covers: the processed records, and those of lost ranges.
     pub fn claims(&self) -> Claims {
         let mut claims = self.lost.clone();
-        let advanced = self
-            .positions
-            .iter()
-            .filter(|(_, at)| at.processed() > at.start);
-        claims.extend(advanced.map(|(range, at)| (*range, (at.term, at.processed()))));
+        let positions = self.positions.iter();
+        claims.extend(positions.filter_map(|(range, at)| Some((*range, (at.term, at.claim()?)))));
         claims
     }
 

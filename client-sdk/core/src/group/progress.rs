@@ -17,8 +17,10 @@ pub enum Finish {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     pub term: u64,
-    /// The member commits this offset even without auto commit. It is where reading began, or the
-    /// end of offsets that nobody can read any more.
+    /// The offset at which reading began.
+    pub began: Offset,
+    /// The member commits this offset even without auto commit. It is `began`, or the end of
+    /// offsets that nobody can read any more.
     pub start: Offset,
     /// The offset after the last record that the application received. Initially `start`.
     pub delivered: Offset,
@@ -37,6 +39,7 @@ impl Position {
     pub fn new(term: u64, start: Offset) -> Self {
         Position {
             term,
+            began: start,
             start,
             delivered: start,
             ..Position::default()
@@ -57,6 +60,11 @@ impl Position {
     pub fn processed(&self) -> Offset {
         let oldest = [self.implied, self.unacked.first().copied(), self.abandoned];
         oldest.into_iter().flatten().fold(self.next(), Offset::min)
+    }
+
+    /// Returns the offset that the application's commit must reach, if the range has advanced.
+    pub fn claim(&self) -> Option<Offset> {
+        Some(self.processed()).filter(|it| *it > self.began)
     }
 
     /// Returns the offset that the member commits by itself, with or without auto commit.
@@ -153,6 +161,16 @@ mod tests {
         position.ack(Offset(5));
         assert_eq!((position.processed().0, position.delivered.0), (7, 6));
         assert!(position.skip_to(Offset(9), Offset(7)));
+    }
+
+    #[test]
+    fn a_commit_covers_records_that_retention_has_deleted_since_their_delivery() {
+        let mut position = Position::new(1, Offset(5));
+        assert_eq!(position.claim(), None);
+        position.deliver(Offset(5), Finish::Implied);
+        position.finish_implied();
+        assert!(position.skip_to(Offset(9), Offset(9)));
+        assert_eq!(position.claim(), Some(Offset(9)));
     }
 
     #[test]

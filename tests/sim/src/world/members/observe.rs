@@ -123,15 +123,6 @@ impl World {
         self.oracle.members.commit_sent(id, term, to)
     }
 
-    pub(super) fn see_member_promise(&self, range: u32, offset: Offset) {
-        (self.oracle.members).check_promised(range, offset, self.start_of(range));
-    }
-
-    fn start_of(&self, range: u32) -> Offset {
-        let known = self.meta.range(self.ranges()[range as usize]);
-        known.expect("no range is deleted").start
-    }
-
     pub(super) fn see_member_deliver(
         &mut self,
         who: Proc,
@@ -140,7 +131,8 @@ impl World {
         offsets: Range<Offset>,
     ) {
         trace!(self, "{who:?} gets {offsets:?} of {range} in term {number}");
-        let start = self.start_of(range);
+        let known = self.meta.range(self.ranges()[range as usize]);
+        let start = known.expect("no range is deleted").start;
         let oracle = &mut self.oracle.members;
         oracle.check_progress(range, offsets, start);
         let is_stale = oracle.delivered(host::now_us(), who, Term { range, number });

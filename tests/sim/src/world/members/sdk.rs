@@ -89,7 +89,7 @@ async fn commit_batches(who: Proc, consumer: &mut GroupConsumer) -> Infallible {
         match consumer.commit().await {
             Ok(()) => {
                 for (range, next) in std::mem::take(&mut uncommitted) {
-                    world(|world| world.see_member_promise(range, next));
+                    world(|world| world.oracle.members.check_promised(range, next));
                 }
             }
             Err(CommitError::Fenced { .. }) => uncommitted.clear(),

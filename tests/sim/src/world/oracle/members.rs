@@ -296,12 +296,11 @@ impl Members {
         *known = found.max(*known);
     }
 
-    /// Checks the SDK's word to its application that the group has committed `offset`. Records
-    /// below the range's `start` cannot come again, so the SDK does not wait for their commit.
-    pub fn check_promised(&self, range: u32, offset: Offset, start: Offset) {
+    /// Checks the SDK's word to its application that the group has committed `offset`.
+    pub fn check_promised(&self, range: u32, offset: Offset) {
         let known = self.committed(range);
         assert!(
-            known >= Some(offset) || offset <= start,
+            known >= Some(offset),
             "commit: the SDK confirms {offset} in range {range}, and the routers {known:?}"
         );
     }
