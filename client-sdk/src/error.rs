@@ -32,7 +32,7 @@ pub enum Error {
     #[error(transparent)]
     Config(Cause),
     /// The settings list no server of the named kind.
-    #[error("the settings name no {0}; add at least one to client.toml")]
+    #[error("the settings name no {0}; add at least one to them")]
     NoPeers(&'static str),
     /// The certificates or the key cannot be loaded, or do not fit together.
     #[error(transparent)]

@@ -1,7 +1,6 @@
 //! Builds a client's settings in code.
 
 use super::{Certificates, ClientConfig, Peer};
-use seamlog_transport::quic::QuicConfig;
 use std::time::Duration;
 
 /// Builds a [`ClientConfig`], whose fields explain the settings. Creating the client checks them.
@@ -84,12 +83,6 @@ impl ClientConfigBuilder {
     /// Sets [`ClientConfig::router_ping_ms`].
     pub fn router_ping(mut self, interval: Duration) -> Self {
         self.0.router_ping_ms = Some(millis(interval));
-        self
-    }
-
-    /// Sets [`ClientConfig::quic`].
-    pub fn quic(mut self, quic: QuicConfig) -> Self {
-        self.0.quic = quic;
         self
     }
 

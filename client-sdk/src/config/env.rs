@@ -45,6 +45,10 @@ impl Variables {
             if plain.contains(&name.as_str()) || name.starts_with("SEAM_TLS_") {
                 let malformed = |_| Error::Setting(format!("{name} is not UTF-8"));
                 let value = value.into_string().map_err(malformed)?;
+                if let Some(for_text) = name.strip_suffix("_FILE") {
+                    let remedy = format!("{name} must be a path; a PEM text belongs in {for_text}");
+                    require(!value.contains("-----BEGIN"), remedy)?;
+                }
                 ours.insert(name, value);
             }
         }
@@ -180,6 +184,10 @@ mod tests {
                 "SEAM_TLS_CA has no effect without SEAM_ROUTERS",
             ),
             ("SEAM_ROUTERS=a:1".to_owned(), "SEAM_TLS_CA is not set"),
+            (
+                "SEAM_TLS_KEY_FILE=-----BEGINsecret".to_owned(),
+                "belongs in SEAM_TLS_KEY",
+            ),
             (
                 format!("SEAM_ROUTERS=a {TEXTS}"),
                 "SEAM_ROUTERS: write \"a\" as host:port",

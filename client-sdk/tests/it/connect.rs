@@ -97,7 +97,10 @@ async fn keys_from_memory_need_no_file_and_show_in_no_text() {
     // A store of secrets may have replaced the line breaks.
     let error = Client::new(with_key(&key.replace('\n', " "))).unwrap_err();
     assert!(error.to_string().contains("`key` in memory"), "{error}");
-    let shown = format!("{client:?} {error} {error:?}");
+    let mut mixed_up = cluster.config();
+    mixed_up.tls = seamlog::TlsPaths::new(files.ca, files.cert, (&key).into()).into();
+    let as_path = Client::new(mixed_up).unwrap_err();
+    let shown = format!("{client:?} {error} {error:?} {as_path} {as_path:?}");
     let secret = &key.lines().nth(2).unwrap()[..16];
     let as_numbers = format!("{:?}", secret.as_bytes());
     assert!(!shown.contains(secret), "{shown}");

@@ -26,6 +26,9 @@ impl TlsPem {
 
     pub(super) fn read(paths: &TlsPaths) -> Result<TlsPem, TlsError> {
         let read = |path: &Path| {
+            if path.to_string_lossy().contains("-----BEGIN") {
+                return Err(TlsError::TextAsPath);
+            }
             std::fs::read(path).map_err(|error| TlsError::Read(path.to_owned(), error.to_string()))
         };
         let crl = paths.crl_file();

@@ -100,6 +100,9 @@ pub enum ClientCert {
 pub enum TlsError {
     #[error("cannot read {0}: {1}; issue it, or correct the path in the [tls] section")]
     Read(PathBuf, String),
+    /// The error has no path, because that may be a private key.
+    #[error("a TLS setting that must name a file holds a PEM text; give the file's path there")]
+    TextAsPath,
     #[error("{0} is not usable: {1}; it must hold PEM certificates")]
     BadCertificate(PathBuf, String),
     #[error(
