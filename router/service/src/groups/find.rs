@@ -20,6 +20,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 
 impl Session {
+    /// Asks metad if this router knows no such group, because its watch may lag. A consumer that is
+    /// told of no commits skips or repeats records. The question counts against `client`.
+    pub(crate) async fn has_group(
+        &self,
+        client: &Session,
+        name: &str,
+    ) -> Result<bool, GroupLogError> {
+        let name = topic_of(name);
+        if self.find_log(&name)?.is_some() {
+            return Ok(true);
+        }
+        let asker = self.paid_by(client);
+        match asker.admin(DescribeHeads { name }.into(), STEP_LIMIT).await {
+            Ok(_) => Ok(true),
+            Err(error) if error.code == ErrorCode::UnknownTopic => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
     /// Reads the log of the group `name` to its end, and writes nothing. Returns `None` if metad
     /// confirms that there is no such group. That question and the replay count against `client`.
     pub(super) fn open_group<'a>(
@@ -28,21 +47,10 @@ impl Session {
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<GroupLog>, GroupLogError>> {
         Box::pin(async move {
-            let topic = topic_of(name);
-            if self.find_log(&topic)?.is_none() {
-                // The watch may lag. A consumer that is told of no commits skips or repeats
-                // records.
-                let question = DescribeHeads {
-                    name: topic.clone(),
-                };
-                let asker = self.paid_by(client);
-                match asker.admin(question.into(), STEP_LIMIT).await {
-                    Ok(_) => {}
-                    Err(error) if error.code == ErrorCode::UnknownTopic => return Ok(None),
-                    Err(error) => return Err(error.into()),
-                }
+            if !self.has_group(client, name).await? {
+                return Ok(None);
             }
-            let range = self.wait_for_log(&topic).await?;
+            let range = self.wait_for_log(&topic_of(name)).await?;
             let log = GroupLog::open(self, client, Some(name), range).await?;
             match log.unless_deleted().await? {
                 // Another router may have created the group anew.

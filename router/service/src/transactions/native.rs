@@ -145,6 +145,11 @@ impl TxnCoordinator {
             );
             return Err(WireError::refused(ErrorCode::UnknownRange, detail));
         }
+        client.check(Operation::Read, Resource::Group(group))?;
+        if member.is_some() && !client.own().has_group(client, group).await? {
+            let detail = format!("the group {group:?} was deleted; abort the transaction");
+            return Err(WireError::refused(ErrorCode::TransactionState, detail));
+        }
         let mut added = Additions::default();
         let origin = Origin::Counted(count);
         added.add_group(client, group, &view.config).await?;

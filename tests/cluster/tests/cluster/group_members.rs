@@ -18,7 +18,8 @@ async fn members_read_several_topics_and_commit_in_transactions() -> Result<()> 
     members_may_read_different_topics(&client).await?;
     a_member_starts_at_the_end_that_it_saw_during_build(&cluster).await?;
     a_batch_comes_again_unless_it_has_committed(&client).await?;
-    a_member_that_lost_its_range_commits_nothing(&client).await
+    a_member_that_lost_its_range_commits_nothing(&client).await?;
+    a_commit_does_not_create_its_deleted_group_again(&client).await
 }
 
 async fn committed(client: &Client, group: &str) -> Vec<Option<Offset>> {
@@ -103,5 +104,17 @@ async fn a_member_that_lost_its_range_commits_nothing(client: &Client) -> Result
     let refused = late.commit().await.expect_err("the range has moved");
     assert_eq!(refused.code(), Some(ErrorCode::TransactionState));
     assert_eq!(commit_next(&mut successor, &mut producer).await?.1, 1);
+    Ok(())
+}
+
+async fn a_commit_does_not_create_its_deleted_group_again(client: &Client) -> Result<()> {
+    let builder = client.consumer("left").group("doomed");
+    let mut member = builder.build_transactional().await?;
+    let mut producer = client.transactional("doomed").build().await?;
+    let (transaction, _) = producer.begin_with(batch(&mut member).await).await?;
+    client.groups().delete("doomed", true).await?;
+    let refused = transaction.commit().await.expect_err("the group is gone");
+    assert_eq!(refused.code(), Some(ErrorCode::TransactionState));
+    assert!(!client.groups().list().await?.contains(&"doomed".into()));
     Ok(())
 }
