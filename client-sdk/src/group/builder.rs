@@ -96,9 +96,10 @@ impl GroupConsumerBuilder {
         self
     }
 
-    /// Sets where to start in a range without a committed offset. Default: earliest. The member
-    /// commits this start at once, even without auto commit, so that a later owner starts there
-    /// too. `Latest` and `Last` count from the end that the range has during `build`.
+    /// Sets where to start in a range without a committed offset. Default: earliest. `Latest` and
+    /// `Last` count from the end that the range has during `build`. The member commits its start
+    /// even without auto commit, so that a later owner starts there too: `Latest` as soon as it
+    /// gets the range, and the others when it begins to read.
     pub fn from(mut self, from: ReadFrom) -> Self {
         self.consumer.from = from;
         self
@@ -189,6 +190,8 @@ impl GroupConsumerBuilder {
             self.expire_ms.is_none_or(lasts),
             "expire_after must be at least session_timeout",
         )?;
+        let message = "instance must not be empty; give each process its own name";
+        require(self.instance.as_deref() != Some(""), message)?;
         let name = self.instance.as_ref().unwrap_or(&self.label);
         require_in(
             "the bytes of label or instance",

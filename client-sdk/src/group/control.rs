@@ -26,7 +26,7 @@ pub struct Assignment {
     /// False until the member's join is confirmed, and again while it rejoins.
     pub joined: bool,
     /// The group's generation when the member last heard of it. It rises whenever the members
-    /// change, or a range moves or is reset.
+    /// change, a range moves or is reset, or a transaction's batch must come again.
     pub generation: u64,
     /// The member's ranges by topic and index, including those that it is handing over. Each maps
     /// to the next offset to deliver, or to `None` if that is unknown or an error comes first.

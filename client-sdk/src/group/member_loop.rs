@@ -68,6 +68,8 @@ impl MemberLoop {
             close_reply: None,
             has_stopped: false,
         };
+        // Even a member that closes at once joins first, and so commits where it starts.
+        task.step(Input::Tick);
         let mut is_closing = false;
         while !task.has_stopped {
             let input = tokio::select! {

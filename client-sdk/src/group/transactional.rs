@@ -22,7 +22,8 @@ use std::fmt;
 /// It yields batches, and [`begin_with`](crate::TransactionalProducer::begin_with) opens each with
 /// a transaction. That transaction's commit also commits the batch in the group. If it ends in any
 /// other way, the records come again unless they were committed after all. So after an error the
-/// application just takes the next batch.
+/// application takes the next batch. After [`ProducerFenced`](crate::ErrorCode::ProducerFenced) it
+/// also needs a new producer.
 ///
 /// A range that must move waits for its open batch, at most for `release_patience`. After that, or
 /// after an eviction, the commit fails with

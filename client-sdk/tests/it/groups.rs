@@ -258,6 +258,9 @@ async fn reserved_names_and_invalid_group_settings_are_refused() {
     let bad_name = client.consumer(TOPIC).group("no spaces");
     let error = bad_name.build().await.unwrap_err();
     assert!(error.to_string().contains("a-z"), "{error}");
+    let unnamed = client.consumer(TOPIC).group("g").instance("");
+    let error = unnamed.build().await.unwrap_err();
+    assert!(error.to_string().contains("its own name"), "{error}");
     let with_range = client.consumer(TOPIC).range(0).group("g");
     let error = with_range.build().await.unwrap_err();
     assert!(error.to_string().contains("leave out range"), "{error}");
@@ -331,4 +334,19 @@ async fn a_member_waits_for_those_of_the_last_release() {
     assert_eq!(wait, ConsumeError::Group(GroupError::OldMembers { group }));
     cluster.groups.append_old("seam.group.g", Action::Leave);
     assert_eq!(take(&mut consumer).await, (0, 0));
+}
+
+/// Regression: the member left before it had joined, and the next one skipped records.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_closes_at_once_commits_the_end_at_which_it_starts() {
+    let cluster = Cluster::start(1, 1).await;
+    fill(&cluster, 0, 3).await;
+    let client = cluster.client();
+    for n in 0..20 {
+        let group = format!("g{n}");
+        let builder = client.consumer(TOPIC).group(&group).from(ReadFrom::Latest);
+        builder.build().await.unwrap().close().await.unwrap();
+        let topics = client.groups().describe(&group).await.unwrap().topics;
+        assert_eq!(topics[0].ranges[0].committed, Some(Offset(3)));
+    }
 }

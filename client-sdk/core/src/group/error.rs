@@ -33,7 +33,10 @@ pub enum GroupError {
         instance: String,
     },
     /// Kafka clients with the classic protocol are members of the group, and mix with no others.
-    #[error("group {group:?} has Kafka clients as members; stop them first, or use another group")]
+    #[error(
+        "group {group:?} has Kafka clients as members that use the classic protocol; stop them \
+         first, or use another group"
+    )]
     KafkaMembers {
         /// The name of the group.
         group: String,

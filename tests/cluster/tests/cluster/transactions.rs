@@ -121,14 +121,7 @@ async fn a_successor_an_operator_and_the_timeout_each_end_a_transaction() -> Res
 
     let mut transaction = successor.begin().await?;
     put(&mut transaction, 0, "stuck").await?;
-    topic
-        .client
-        .consumer(TOPIC)
-        .group("waiting")
-        .build()
-        .await?
-        .close()
-        .await?;
+    cluster.seam("consume events --group waiting");
     let blocked = "range 0: readers wait at offset 2 for the transaction of writer";
     assert_contains(&cluster.seam("group describe waiting"), &[blocked]);
     assert_contains(&cluster.seam("txn list"), &[ID, "open", TOPIC]);
