@@ -44,6 +44,9 @@ impl Member {
         self.early_heartbeat = None;
         self.reported = None;
         self.sync_ranges(now, &assignment.ranges, out);
+        if out.iter().any(|it| matches!(it, Effect::Begin { .. })) {
+            self.link.wait_one_step(now);
+        }
         let mut unknown = Vec::new();
         for ours in &mut self.settings.topics {
             let theirs = assignment.topics.iter().find(|it| it.id == ours.id);

@@ -89,6 +89,12 @@ impl Link {
         self.failures = 0;
     }
 
+    /// Puts the next request off to a step of its own. The shell may know where a new range starts,
+    /// and the member must commit that before it leaves.
+    pub fn wait_one_step(&mut self, now: Tick) {
+        self.retry_at = now.after_us(1);
+    }
+
     /// Notes an answer without an assignment that any router would have given.
     pub fn on_refusal(&mut self, now: Tick) {
         self.retry_at = now.after_us(self.pause_us(self.failures));
