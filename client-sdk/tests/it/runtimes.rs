@@ -111,7 +111,7 @@ fn a_client_reloads_its_certificates_on_a_later_runtime() {
     });
 }
 
-/// Otherwise its users in other runtimes would wait for their timeouts.
+/// A call from another runtime would otherwise use the dead connection until it times out.
 #[test]
 fn a_connection_counts_as_closed_once_its_runtime_has_shut_down() {
     let (_servers, mut cluster) = start();

@@ -85,7 +85,7 @@ fn the_campaign_catches_the_traps_of_the_bucket() {
     }
 }
 
-/// The models catch these traps too, and the other four of members.
+/// The group models catch these traps too, as well as the four other traps of groups.
 #[test]
 fn the_campaign_catches_traps_of_members() {
     for (trap, rule) in [

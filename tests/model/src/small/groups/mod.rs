@@ -349,7 +349,7 @@ impl State {
         member.held.map(|it| may_read && it.is_some())
     }
 
-    /// Whether the living among `members` are the group's only members, and read equal shares.
+    /// Whether the group has just those of `members` that still run, with equal shares.
     fn is_stable(&self, members: &[Member]) -> bool {
         let living = Vec::from_iter(members.iter().filter(|it| it.life != Life::Dead));
         let membership = self.log.group.membership();
