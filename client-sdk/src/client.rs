@@ -17,6 +17,8 @@ use seamlog_transport::cluster::KnownCluster;
 use seamlog_transport::grpc::GrpcConfig;
 use seamlog_transport::meta_client::{MetaClient, MetaClientConfig, MetaMember};
 use seamlog_transport::{CertWatch, TlsMaterial};
+use seamlog_wire::codec::LEVEL_OF_0_4;
+use seamlog_wire::msg::{FromRouter, ToRouter};
 use seamlog_wire::{ErrorCode, Offset, WireError};
 use std::fmt;
 use std::sync::Arc;
@@ -62,6 +64,7 @@ pub(crate) struct ClientShared {
 /// assert_eq!((earliest.until(latest), earliest.plus(4)), (4, Offset(4)));
 /// let mut consumer = client.consumer(topic).build().await?;
 /// assert_eq!(consumer.next().await.unwrap()?.offset, earliest);
+/// assert!(client.principal().await?.starts_with("User:"));
 /// assert_eq!(client.metrics().records_acked, 1);
 /// println!("{:?}", client.groups().list().await?);
 /// # Ok(()) });
@@ -100,7 +103,7 @@ impl Client {
         if let Some(routers) = &client.inner.connector {
             let connected = routers.connect(client.request_timeout()).await;
             connected
-                .map_err(with_remedy)
+                .map_err(|error| with_remedy(error, client.config()))
                 .map_err(Error::during("connect to a router"))?;
         } else {
             client.operator().cluster_time().await?;
@@ -225,6 +228,45 @@ impl Client {
             .map_err(Error::during("connect to a router"))
     }
 
+    /// Asks a router for the name that this client has in ACLs, such as `User:CN=billing`.
+    ///
+    /// # Errors
+    /// Those of [`Client::connect_router`], after `request_timeout_ms` if they may pass.
+    pub async fn principal(&self) -> Result<String, Error> {
+        let parse = |answer: &FromRouter| match answer {
+            FromRouter::LoggedIn { principal, .. } => Some(principal.clone()),
+            _ => None,
+        };
+        let asking = async {
+            let routers = self.connector()?;
+            if routers
+                .known_level()
+                .await
+                .is_ok_and(|it| it < LEVEL_OF_0_4)
+            {
+                return Ok(self.inner.tls.principal().user.to_string());
+            }
+            let query = RangeQuery::of(ToRouter::WhoAmI, self.request_timeout());
+            query.ask(routers, parse).await
+        };
+        let found = asking.await;
+        found.map_err(Error::during("ask for the client's principal"))
+    }
+
+    /// Returns the principal that owns the client's producer ids. It asks only if it cannot know.
+    pub(crate) async fn producer_principal(&self) -> Result<String, Error> {
+        let own = self.inner.tls.principal();
+        let logs_in = self.config().login.is_some();
+        if logs_in || own.certificate.is_some() {
+            // Routers also take the ids of a certificate's common name, so a producer can start.
+            match self.principal().await {
+                Err(error) if error.is_retryable() && !logs_in => {}
+                found => return found,
+            }
+        }
+        Ok(own.user.to_string())
+    }
+
     /// Asks a router for the ends of the range with index `range`.
     ///
     /// # Errors
@@ -261,11 +303,16 @@ impl Client {
 }
 
 /// Adds what to check after a first connection has failed.
-fn with_remedy(mut error: WireError) -> WireError {
-    error.detail += if error.code == ErrorCode::NotAuthorized {
-        "; check that the CA is this cluster's, and that it has signed the client's certificate"
-    } else {
-        "; check that the cluster runs, that these are its routers, and that UDP reaches them"
-    };
+fn with_remedy(mut error: WireError, config: &ClientConfig) -> WireError {
+    let is_refused = error.code == ErrorCode::NotAuthorized;
+    // A refused login has its remedy, and a missing token is no router's fault.
+    error.detail +=
+        if config.login.is_some() && (is_refused || !error.detail.starts_with("no router")) {
+            ""
+        } else if is_refused {
+            "; check that the CA is this cluster's, and that it has signed the client's certificate"
+        } else {
+            "; check that the cluster runs, that these are its routers, and that UDP reaches them"
+        };
     error
 }

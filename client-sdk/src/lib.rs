@@ -42,7 +42,7 @@ pub mod unstable;
 pub use admin::{Acl, Admin, PolicyChanged, Quota, TopicInfo, TopicOptions};
 pub use bytes::Bytes;
 pub use client::{Client, Offsets};
-pub use config::{Certificates, ClientConfig, ClientConfigBuilder, Peer};
+pub use config::{Certificates, ClientConfig, ClientConfigBuilder, Login, Peer, TokenError};
 pub use consumer::{BatchConsumer, ConsumedBatch, Consumer, ConsumerBuilder, ReadFrom};
 pub use error::{ConsumeError, Error, GroupAdminError, RequestError};
 pub use group::{

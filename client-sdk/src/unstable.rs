@@ -39,8 +39,8 @@ pub type ProducerCore = seamlog_sdk_core::producer::RangeProducer<crate::produce
 pub mod policy {
     pub use seamlog_transport::scram::{draw_password, new_user};
     pub use seamlog_wire::policy::{
-        AccessInfo, Acl, AclFilter, ByteRate, EVERYBODY, Effect, InvalidPolicy, MAX_CHANGES, Mode,
-        Operation, Pattern, PolicyChange, PolicyChanged, Quota, ResourceType, ScramHash, User,
-        WouldRefuse,
+        AccessInfo, Acl, AclFilter, ByteRate, CertificateNames, EVERYBODY, Effect, InvalidPolicy,
+        MAX_CHANGES, Mode, Operation, Pattern, PolicyChange, PolicyChanged, Quota, ResourceType,
+        ScramHash, User, WouldRefuse,
     };
 }

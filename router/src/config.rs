@@ -1,7 +1,7 @@
 //! The settings in `router.toml`, with their defaults and bounds.
 
 use router_kafka_listener::KafkaConfig;
-use router_service::RouterLimits;
+use router_service::{LoginMethod, OidcConfig, RouterLimits};
 use seamlog_service::memory_limit::MIN_MEMORY_BYTES;
 use seamlog_service::settings::{Mistakes, Settings};
 use seamlog_transport::Role;
@@ -11,7 +11,7 @@ use seamlog_transport::meta_client::MetaMember;
 use seamlog_transport::quic::QuicConfig;
 use seamlog_transport::tls::TlsPaths;
 use seamlog_wire::batch::MAX_BATCH_BYTES;
-use seamlog_wire::routers::RouterRegistration;
+use seamlog_wire::routers::{KafkaListener, RouterRegistration};
 use serde::Deserialize;
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -33,6 +33,10 @@ pub struct RouterConfig {
     /// serves Kafka clients: `host:port`, or a bare host or IP, which gets the port of `listen`. If
     /// unset, they dial `listen`, or the host of the Kafka address if `listen` is 0.0.0.0.
     pub advertise: Option<String>,
+    /// Which of `"certificate"`, `"password"` and `"token"` the router takes from the clients at
+    /// `listen`. A token needs the section `[oidc]`.
+    #[serde(default = "default_logins")]
+    pub logins: Vec<LoginMethod>,
     /// The zone in which the router runs, named as the nodes there name it. Clients can prefer the
     /// routers of their zone, and a router reads sealed segments from nodes in its own.
     #[cfg_attr(feature = "schema", schemars(extend("derived" = "the host name")))]
@@ -54,6 +58,8 @@ pub struct RouterConfig {
     pub limits: RouterLimits,
     /// The listener for Kafka clients. If unset, there is none.
     pub kafka: Option<KafkaConfig>,
+    /// The identity provider whose tokens log clients in. If unset, no listener takes a token.
+    pub oidc: Option<OidcConfig>,
     /// How the router uses the cluster's ACLs.
     #[serde(default)]
     pub access: RouterAccess,
@@ -80,17 +86,32 @@ impl RouterConfig {
 
     /// Returns what the router tells metad, or `None` if it has no Kafka address.
     pub(crate) fn registration(&self) -> Option<RouterRegistration> {
-        let kafka = self.kafka.as_ref()?;
-        let kafka_addr = kafka.advertised();
-        let (host, port) = kafka_addr.rsplit_once(':')?;
+        let mut listeners = Vec::new();
+        for (name, listener) in self.kafka.as_ref()?.all_listeners() {
+            let addr = listener.advertised();
+            let (host, port) = addr.rsplit_once(':')?;
+            listeners.push(KafkaListener {
+                name: name.unwrap_or_default().to_owned(),
+                host: host.trim_matches(['[', ']']).to_owned(),
+                port: port.parse().ok()?,
+            });
+        }
+        let first = listeners.remove(0);
+        let first_addr = first.addr();
+        let (host, _) = first_addr.rsplit_once(':')?;
         let default = self.listen.ip().is_unspecified().then_some(host);
         Some(RouterRegistration {
             name: self.name.clone(),
             addr: advertised(self.advertise.as_deref().or(default), self.listen),
-            kafka_host: host.trim_matches(['[', ']']).to_owned(),
-            kafka_port: port.parse().ok()?,
+            kafka_host: first.host,
+            kafka_port: first.port,
+            listeners,
         })
     }
+}
+
+fn default_logins() -> Vec<LoginMethod> {
+    vec![LoginMethod::Certificate]
 }
 
 fn default_listen() -> SocketAddr {
@@ -105,7 +126,13 @@ impl Settings for RouterConfig {
         metrics_listen = "10.0.0.1:7200"
         metad = [{ name = "metad-1", addr = "10.0.0.1:7100" }]
         tls = { ca = "ca.crt", cert = "router-1.crt", key = "router-1.key" }
-        kafka = { listen = "127.0.0.1:9092", tls = { cert = "kafka.crt", key = "kafka.key" } }
+        oidc = { issuer = "https://id.example.com/realms/shop", audience = "seamlog" }
+        [kafka]
+        listen = "127.0.0.1:9092"
+        tls = { cert = "kafka.crt", key = "kafka.key" }
+        [kafka.listeners."*"]
+        listen = "127.0.0.1:9094"
+        tls = { cert = "kafka.crt", key = "kafka.key" }
     "#;
 
     const RETIRED: &'static [&'static str] = &[
@@ -134,8 +161,12 @@ impl Settings for RouterConfig {
         mistakes.metad(&self.metad);
         mistakes.quic(&self.quic);
         mistakes.grpc(&self.grpc);
+        LoginMethod::check(&self.logins, "logins", self.oidc.is_some(), mistakes);
         if let Some(kafka) = &self.kafka {
-            kafka.check(&self.tls, mistakes);
+            kafka.check(&self.tls, self.oidc.is_some(), mistakes);
+        }
+        if let Some(oidc) = &self.oidc {
+            oidc.check(mistakes);
         }
         if self.access.max_age_ms > 0 {
             mistakes.within(

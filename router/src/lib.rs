@@ -11,6 +11,6 @@ mod server;
 
 pub use config::{RouterAccess, RouterConfig};
 pub use program::main;
-pub use router_kafka_listener::{KafkaAuth, KafkaConfig, KafkaTls};
-pub use router_service::RouterLimits;
+pub use router_kafka_listener::{KafkaAuth, KafkaConfig, KafkaListenerConfig, KafkaTls};
+pub use router_service::{LoginMethod, OidcConfig, RouterLimits};
 pub use server::Server;

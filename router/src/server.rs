@@ -1,10 +1,10 @@
 //! Starts a router from its settings, and shuts it down.
 
 use crate::config::RouterConfig;
-use crate::native::{accept_loop, dial_peers};
+use crate::native::{Logins, NativeListener, dial_peers};
 use futures::stream::{BoxStream, Stream};
-use router_kafka_listener::{Connections, Listener};
-use router_service::{Router, Setup};
+use router_kafka_listener::{Connections, KafkaConfig, Listener};
+use router_service::{Issuer, LoginMethod, Router, Setup};
 use seamlog_service::metrics::{MetricsServer, Registry, serve_health};
 use seamlog_service::ready::Readiness;
 use seamlog_transport::Role;
@@ -29,7 +29,7 @@ pub struct Server {
     tasks: JoinSet<()>,
     /// Serves `/metrics`, `/healthz` and `/status` until it is dropped.
     metrics: MetricsServer,
-    kafka_addr: Option<SocketAddr>,
+    kafka: Option<KafkaConfig>,
     kafka_connections: Option<Connections>,
     _background: BackgroundRuntime,
 }
@@ -98,10 +98,10 @@ impl Server {
             );
         }
         let registry = Registry::new("router");
-        let kafka_listener = match &mut config.kafka {
-            Some(section) => Some(Listener::bind(section, &tls, &config.tls, &registry)?),
-            None => None,
-        };
+        let issuer = config.oidc.as_ref().map(|it| Issuer::new(it, &registry));
+        let issuer = issuer.transpose().map_err(anyhow::Error::msg)?;
+        let bind = |kafka| Listener::bind(kafka, issuer.is_some(), &tls, &config.tls, &registry);
+        let kafka_listener = config.kafka.as_mut().map(bind).transpose()?;
         let RouterConfig { quic, limits, .. } = &config;
         let tls = tls.with_greetings();
         // One stream carries the greeting, and one the heartbeats of another router.
@@ -109,7 +109,15 @@ impl Server {
             max_uni_streams: 2,
             ..quic.clone()
         };
-        let endpoint = quic::endpoint(config.listen, &tls, &listening)?;
+        let takes_logins = config
+            .logins
+            .iter()
+            .any(|it| *it != LoginMethod::Certificate);
+        let listening_tls = match takes_logins {
+            true => tls.taking_logins()?,
+            false => tls.clone(),
+        };
+        let endpoint = quic::endpoint(config.listen, &listening_tls, &listening)?;
         let dialer = |role: Role, config: &QuicConfig| {
             quic::client_endpoint(&tls, config).map(|endpoint| Dialer {
                 cluster: cluster.clone(),
@@ -126,6 +134,7 @@ impl Server {
             addr: config.addr(),
             limits: limits.clone(),
             registration: config.registration(),
+            issuer,
             dialer: dialer(Role::Segd, quic)?,
             tail_dialer: dialer(Role::Segd, &tail_quic)?,
             bulk_dialer: bulk::Dialer {
@@ -163,15 +172,13 @@ impl Server {
                 listener.run(router.service(), router.coordinators()),
             ));
         }
-        let service = router.service();
-        let greeter = Greeter::new(cluster, &acceptor, quic.handshake_timeout());
-        tasks.spawn(seamlog_work::task(accept_loop(
-            acceptor,
-            greeter,
-            service,
-            router.coordinators(),
-            listening,
-        )));
+        let native = NativeListener {
+            greeter: Greeter::new(cluster, &acceptor, quic.handshake_timeout()),
+            logins: Logins::new(router.service(), config.logins.clone(), acceptor.failures()),
+            coordinators: router.coordinators(),
+            config: listening,
+        };
+        tasks.spawn(seamlog_work::task(native.accept_all(acceptor)));
         let listen = endpoint.local_addr()?;
         tracing::info!(%listen, metrics = %metrics.local_addr(), "serving");
         Ok(Server {
@@ -179,7 +186,7 @@ impl Server {
             endpoint,
             tasks,
             metrics,
-            kafka_addr: config.kafka.as_ref().map(|section| section.listen),
+            kafka: config.kafka,
             kafka_connections,
             _background,
         })
@@ -198,7 +205,12 @@ impl Server {
 
     /// Returns the bound address for Kafka clients, if the router has one. It may not listen yet.
     pub fn kafka_addr(&self) -> Option<SocketAddr> {
-        self.kafka_addr
+        Some(self.kafka.as_ref()?.listen)
+    }
+
+    /// Like [`Self::kafka_addr`], for the further listener `name`.
+    pub fn kafka_listener_addr(&self, name: &str) -> Option<SocketAddr> {
+        Some(self.kafka.as_ref()?.listeners.get(name)?.listen)
     }
 
     /// Returns the bound address of `/metrics` and `/status`.

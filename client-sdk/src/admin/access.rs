@@ -130,7 +130,7 @@ impl Admin {
         Ok(acls.into_iter().map(Acl).collect())
     }
 
-    /// Creates a user for Kafka's clients, or replaces its password. The cluster gets only salted
+    /// Creates a user who logs in with a password, or replaces that. The cluster gets only salted
     /// hashes of the password.
     pub async fn set_user(&self, name: &str, password: &str) -> Result<PolicyChanged, Error> {
         let user = Box::new(new_user(name, password));

@@ -1,6 +1,6 @@
 //! Builds a client's settings in code.
 
-use super::{Certificates, ClientConfig, Peer};
+use super::{Certificates, ClientConfig, Login, Peer};
 use std::time::Duration;
 
 /// Builds a [`ClientConfig`], whose fields explain the settings. Creating the client checks them.
@@ -53,6 +53,12 @@ impl ClientConfigBuilder {
     /// Adds a member of metad. Only an admin needs them.
     pub fn metad(mut self, name: impl Into<String>, addr: impl Into<String>) -> Self {
         self.0.metad.push(Peer::new(name, addr));
+        self
+    }
+
+    /// Sets [`ClientConfig::login`].
+    pub fn login(mut self, login: Login) -> Self {
+        self.0.login = Some(login);
         self
     }
 

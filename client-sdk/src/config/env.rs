@@ -1,6 +1,6 @@
 //! Reads a client's settings from environment variables. The `seam` command reads the same ones.
 
-use super::{Certificates, ClientConfig, Peer};
+use super::{Certificates, ClientConfig, Login, Peer};
 use crate::error::{Error, require};
 use seamlog_transport::{TlsPaths, TlsPem};
 use std::collections::BTreeMap;
@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 /// The file that `seam dev up` writes.
 const DEFAULT_FILE: &str = "./.seam/client.toml";
+const LOGIN_PREFIX: &str = "SEAM_LOGIN_";
 
 impl ClientConfig {
     /// Reads the settings from the environment, as the `seam` command does.
@@ -21,9 +22,10 @@ impl ClientConfig {
     /// | `SEAM_TLS_CA`, `SEAM_TLS_CERT`, `SEAM_TLS_KEY` | with `SEAM_ROUTERS`: the PEM texts |
     /// | `SEAM_TLS_CRL`, `SEAM_TLS_CLIENT_CA` | the optional texts of [`TlsPem`] |
     /// | the last five with the suffix `_FILE` | paths in place of all the texts |
+    /// | `SEAM_LOGIN_USER`, `SEAM_LOGIN_TOKEN_FILE`, … | the keys of `[login]`, in capitals |
     /// | `SEAM_ZONE` | the client's zone, also in place of a file's |
     ///
-    /// An empty variable counts as unset.
+    /// A login replaces a file's, and needs no certificate. An empty variable counts as unset.
     ///
     /// # Errors
     /// Fails if the file does not load, or a variable is missing, malformed or would have no
@@ -42,7 +44,10 @@ impl Variables {
         for (name, value) in all.filter(|(_, value)| !value.is_empty()) {
             let name = name.to_string_lossy().into_owned();
             let plain = ["SEAM_CONFIG", "SEAM_ROUTERS", "SEAM_METAD", "SEAM_ZONE"];
-            if plain.contains(&name.as_str()) || name.starts_with("SEAM_TLS_") {
+            if plain.contains(&name.as_str())
+                || name.starts_with("SEAM_TLS_")
+                || name.starts_with(LOGIN_PREFIX)
+            {
                 let malformed = |_| Error::Setting(format!("{name} is not UTF-8"));
                 let value = value.into_string().map_err(malformed)?;
                 if let Some(for_text) = name.strip_suffix("_FILE") {
@@ -58,6 +63,7 @@ impl Variables {
     fn into_config(mut self) -> Result<ClientConfig, Error> {
         let routers = self.peers("SEAM_ROUTERS", Some(Peer::ANY_ROUTER))?;
         let zone = self.0.remove("SEAM_ZONE");
+        let login = self.login()?;
         let mut config = if routers.is_empty() {
             let file = self.0.remove("SEAM_CONFIG");
             self.require_no_more("without SEAM_ROUTERS; set that too, or unset it")?;
@@ -71,12 +77,28 @@ impl Variables {
             let remedy = "SEAM_CONFIG and SEAM_ROUTERS each name a cluster; unset one";
             require(!self.0.contains_key("SEAM_CONFIG"), remedy)?;
             let metad = self.peers("SEAM_METAD", None)?;
-            let tls = self.certificates()?;
+            let tls = self.certificates(login.is_some())?;
             self.require_no_more("here; give all certificates as texts, or all as files")?;
             ClientConfig::new(routers, metad, tls)
         };
         config.zone = zone.or(config.zone);
+        config.login = login.or(config.login);
         Ok(config)
+    }
+
+    fn login(&mut self) -> Result<Option<Login>, Error> {
+        let own = self
+            .0
+            .extract_if(.., |name, _| name.starts_with(LOGIN_PREFIX));
+        let keys =
+            own.map(|(name, value)| (name[LOGIN_PREFIX.len()..].to_lowercase(), value.into()));
+        let table = Some(toml::Table::from_iter(keys)).filter(|it| !it.is_empty());
+        let unknown =
+            |why: toml::de::Error| Error::Setting(format!("{LOGIN_PREFIX}: {}", why.message()));
+        table
+            .map(toml::Table::try_into)
+            .transpose()
+            .map_err(unknown)
     }
 
     fn peers(&mut self, variable: &str, default_name: Option<&str>) -> Result<Vec<Peer>, Error> {
@@ -95,16 +117,21 @@ impl Variables {
     }
 
     /// Separate variables hold texts and paths, so that no error quotes a mangled key as a path.
-    fn certificates(&mut self) -> Result<Certificates, Error> {
-        let are_files = self.0.contains_key("SEAM_TLS_KEY_FILE");
+    fn certificates(&mut self, logs_in: bool) -> Result<Certificates, Error> {
+        let is_own =
+            |name: &String| name.starts_with("SEAM_TLS_CERT") || name.starts_with("SEAM_TLS_KEY");
+        let is_ca_only = logs_in && !self.0.keys().any(is_own);
+        let decisive = if is_ca_only { "CA" } else { "KEY" };
+        let are_files = self.0.contains_key(&format!("SEAM_TLS_{decisive}_FILE"));
         let suffix = if are_files { "_FILE" } else { "" };
         let mut take = |part| self.0.remove(&format!("SEAM_TLS_{part}{suffix}"));
         let [ca, cert, key] = ["CA", "CERT", "KEY"].map(|part| {
-            take(part).ok_or_else(|| {
+            let unneeded = (is_ca_only && part != "CA").then(String::new);
+            take(part).or(unneeded).ok_or_else(|| {
                 Error::Setting(format!(
                     "SEAM_TLS_{part}{suffix} is not set; SEAM_ROUTERS needs the PEM texts \
                      SEAM_TLS_CA, SEAM_TLS_CERT and SEAM_TLS_KEY, or all three as paths in \
-                     variables with the suffix _FILE"
+                     variables with the suffix _FILE; with a login, the CA is enough"
                 ))
             })
         });
@@ -153,6 +180,21 @@ mod tests {
         assert_eq!(
             read(&format!("{servers} {files}")).unwrap().tls,
             paths.into()
+        );
+    }
+
+    #[test]
+    fn with_a_login_the_ca_is_enough() {
+        let login = "SEAM_ROUTERS=a:1 SEAM_LOGIN_USER=ann SEAM_LOGIN_PASSWORD=secret";
+        let expected = ClientConfig::builder(TlsPaths::ca_only("ca"))
+            .router("a:1")
+            .login(Login::password("ann", "secret"));
+        let config = read(&format!("{login} SEAM_TLS_CA_FILE=ca"));
+        assert_eq!(config.unwrap(), expected.build());
+        let error = read("SEAM_LOGIN_PASWORD=hush").unwrap_err().to_string();
+        assert!(
+            error.contains("pasword") && !error.contains("hush"),
+            "{error}"
         );
     }
 

@@ -1,11 +1,15 @@
-//! The client's settings: the cluster's addresses, certificates and timeouts.
+//! The client's settings: the cluster's addresses, certificates, login and timeouts.
 
 mod builder;
 mod certificates;
 mod env;
+mod login;
+mod secret;
 
 pub use builder::ClientConfigBuilder;
 pub use certificates::Certificates;
+pub use login::Login;
+pub use secret::TokenError;
 
 use crate::error::{Error, require};
 use seamlog_transport::config::load_toml;
@@ -114,8 +118,14 @@ pub struct ClientConfig {
     pub metad: Vec<Peer>,
     /// The cluster's CA, and a certificate of role `client` with its key. Relative paths start at
     /// the directory of the settings file.
-    #[cfg_attr(feature = "schema", schemars(with = "seamlog_transport::TlsPaths"))]
+    #[cfg_attr(feature = "schema", schemars(with = "certificates::TlsFiles"))]
     pub tls: Certificates,
+    /// A password or a token, in place of a certificate. It gives the client its principal, also
+    /// beside one. metad takes no login, so the settings must not list its members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<login::LoginSettings>"))]
+    #[cfg_attr(feature = "schema", schemars(!skip_serializing_if))]
+    pub login: Option<Login>,
     /// Tuning of the QUIC connections to routers.
     #[doc(hidden)]
     #[serde(default)]
@@ -157,6 +167,7 @@ impl ClientConfig {
             only_listed_routers: false,
             metad,
             tls: tls.into(),
+            login: None,
             quic: QuicConfig::default(),
             connect_timeout_ms: default_connect_timeout_ms(),
             router_ping_ms: None,
@@ -178,21 +189,25 @@ impl ClientConfig {
             unreachable!("a file holds only paths");
         };
         let mut files = vec![&mut tls.ca, &mut tls.cert, &mut tls.key];
+        files.retain(|file| !file.as_os_str().is_empty());
         files.extend(tls.crl.iter_mut().chain(&mut tls.client_ca));
         if let Some(dev) = &mut config.dev {
             files.extend(dev.dir.iter_mut().chain(&mut dev.metad_rtt_file));
         }
         // `join` leaves an absolute path as it is.
         files.into_iter().for_each(|file| *file = base.join(&*file));
+        config.login = config.login.map(|login| login.anchored(base));
         Ok(config)
     }
 
-    /// Fails if no server is named, a timeout is 0, the zone is empty, or this process is outside
-    /// the cluster's network namespace. `tls` and `quic` are checked when they are used.
+    /// Fails if no server is named, the client cannot prove who it is, a timeout is 0, the zone is
+    /// empty, or this process is outside the cluster's network namespace.
+    /// `tls` and `quic` are checked when they are used.
     pub(crate) fn validate(&self) -> Result<(), Error> {
         if self.metad.is_empty() && self.routers.is_empty() {
             return Err(Error::NoPeers("router and no metad member"));
         }
+        self.validate_login()?;
         let is_elsewhere = self.dev.as_ref().is_some_and(DevConfig::is_elsewhere);
         let remedy = "the cluster has a network of its own: \
                       start this program with `seam dev exec -- PROGRAM`, as root";
@@ -203,6 +218,19 @@ impl ClientConfig {
         positive("connect_timeout_ms", self.connect_timeout_ms)?;
         positive("router_ping_ms", self.router_ping_ms.unwrap_or(1))?;
         positive("request_timeout_ms", self.request_timeout_ms)
+    }
+
+    fn validate_login(&self) -> Result<(), Error> {
+        let Some(login) = &self.login else {
+            let remedy = "the client cannot prove who it is: give it a certificate with its key, \
+                          or a login";
+            return require(self.tls.has_certificate(), remedy);
+        };
+        if let secret::SecretSource::Invalid(why) = &*login.source {
+            return Err(Error::Setting(why.clone()));
+        }
+        let remedy = "metad admits only certificates: remove [[metad]] from settings with a login";
+        require(self.metad.is_empty(), remedy)
     }
 }
 
@@ -262,6 +290,45 @@ mod tests {
         validate("/proc/self/ns/net").unwrap();
         let error = validate("/run/netns/absent").unwrap_err().to_string();
         assert!(error.contains("seam dev exec"), "{error}");
+    }
+
+    #[test]
+    fn a_login_replaces_the_certificate_and_names_one_way() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("client.toml");
+        let load = |rest: &str| {
+            let text = format!("routers = [{{ name = 'router', addr = 'a:1' }}]\n{rest}");
+            std::fs::write(&path, text).unwrap();
+            let config = ClientConfig::load(&path)?;
+            config.validate().map(|()| config)
+        };
+        let config = load("tls.ca = 'ca'\nlogin.token_file = 'token'").unwrap();
+        assert_eq!(
+            config.login,
+            Some(Login::token_file(dir.path().join("token")))
+        );
+        let written = toml::to_string(&config).unwrap();
+        assert_eq!(toml::from_str::<ClientConfig>(&written).unwrap(), config);
+        for (login, expected) in [
+            ("", "or a login"),
+            ("login.user = 'ann'", "either password or password_file"),
+            ("login = { user = 'ann', token = 'secret' }", "exactly one"),
+            ("login.issuer = 'https://id'", "client_id"),
+            (
+                "login = { issuer = 'http://id', client_id = 'a', client_secret = 'secret' }",
+                "https",
+            ),
+            (
+                "login.token = 'secret'\nmetad = [{ name = 'm', addr = 'a:1' }]",
+                "remove [[metad]]",
+            ),
+        ] {
+            let error = load(&format!("tls.ca = 'ca'\n{login}"))
+                .unwrap_err()
+                .to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+        assert!(toml::to_string(&Login::password("ann", "secret")).is_err());
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //! A connector also [`moves`] to a better router, and each open stream follows in a [`Handover`].
 
 mod handover;
+mod login;
 mod moves;
 mod watched;
 
@@ -59,6 +60,8 @@ pub(crate) struct RouterConnection {
     /// The router's own name, once it has told its load.
     own_name: OnceLock<String>,
     pub dial: DialNumber,
+    /// The newest format level that the router's release knows.
+    pub known_level: u32,
 }
 
 /// A stream whose opening request the router has answered.
@@ -132,7 +135,10 @@ impl RouterConnector {
         Ok(Arc::new_cyclic(|this| RouterConnector {
             this: this.clone(),
             cluster,
-            tls: tls.with_greetings(),
+            tls: match config.login {
+                Some(_) => tls.logging_in(),
+                None => tls.with_greetings(),
+            },
             current: Mutex::default(),
             // A random start spreads the clients over the routers.
             next_dial: (seed as usize % config.routers.len()).into(),
@@ -229,7 +235,10 @@ impl RouterConnector {
         if !matches!(error, StreamError::Connection(cause) if is_auth_failure(cause)) {
             return WireError::retry(ErrorCode::Unavailable, detail);
         }
-        detail += "; check that the certificate is signed by the cluster's CA and of role client";
+        if self.config.login.is_none() {
+            detail +=
+                "; check that the certificate is signed by the cluster's CA and of role client";
+        }
         let mut failures = self.auth_failures.lock();
         failures.extend(router.dial.listed);
         WireError {
@@ -292,6 +301,7 @@ impl RouterConnector {
         let learned = self.learned.lock().clone();
         let count = listed.len() + learned.len();
         let mut failures = Vec::new();
+        let secret = self.secret().await?;
         for _ in 0..count {
             // Count first: if the caller gives up, the next caller continues after this router.
             let turn = self.dials.fetch_add(1, Ordering::Relaxed) % count;
@@ -304,7 +314,7 @@ impl RouterConnector {
                 }
             };
             let name = &peer.name;
-            let error = match self.dial_one(peer, index).await {
+            let error = match self.dial_one(peer, index, &secret).await {
                 Ok(router) => {
                     self.dials.store(0, Ordering::Relaxed);
                     if let Some(failed) = self.adopt(&router) {
@@ -315,19 +325,30 @@ impl RouterConnector {
                 }
                 Err(error) => error,
             };
-            tracing::debug!(router = %name, %error, "cannot reach a router");
-            if matches!(&error, ConnectError::Handshake { source, .. } if is_auth_failure(source))
-                || matches!(error, ConnectError::Distrusted { .. })
-            {
+            tracing::debug!(router = %name, error = %error.text, "cannot reach a router");
+            if error.is_refusal {
                 self.auth_failures.lock().extend(index);
             }
-            failures.push(format!("{name}: {error}"));
+            failures.push(format!("{name}: {}", error.text));
         }
-        let detail = format!("no router can be reached: {}", failures.join("; "));
-        if self.auth_failures.lock().len() == self.config.routers.len() {
+        let failures = failures.join("; ");
+        let is_final = self.auth_failures.lock().len() == self.config.routers.len();
+        let detail = match is_final && self.config.login.is_some() {
+            true => format!("no router takes the login: {failures}"),
+            false => format!("no router can be reached: {failures}"),
+        };
+        if is_final {
             return Err(WireError::refused(ErrorCode::NotAuthorized, detail));
         }
         Err(WireError::retry(ErrorCode::Unavailable, detail))
+    }
+
+    /// Returns the password or the token of the client's login, or an empty text without one.
+    async fn secret(&self) -> Result<String, WireError> {
+        match &self.config.login {
+            Some(login) => login.source.get().await,
+            None => Ok(String::new()),
+        }
     }
 
     /// Connects to `peer`, which has the index `listed` in the settings.
@@ -335,21 +356,45 @@ impl RouterConnector {
         &self,
         Peer { name, addr }: &Peer,
         listed: Option<usize>,
-    ) -> Result<Arc<RouterConnection>, ConnectError> {
+        secret: &str,
+    ) -> Result<Arc<RouterConnection>, DialFailure> {
         let limit = Duration::from_millis(self.config.connect_timeout_ms);
-        let cluster = &self.cluster;
-        let tls = &self.tls;
+        let login = self.config.login.as_ref();
+        // A router greets only a client that it knows.
+        let greets_in = login.is_none().then_some(&self.cluster);
         let config = &self.config.quic;
-        let dialing = quic::connect_from_new_sockets(cluster, tls, config, addr, name, limit);
-        let (quic, guard, _) = dialing.await?;
+        let dialing =
+            quic::connect_from_new_sockets(greets_in, &self.tls, config, addr, name, limit);
+        let (quic, guard, mut levels) = dialing.await?;
+        let mut login_ends = None;
+        if let Some(login) = login {
+            login_ends = Box::pin(login::log_in(&quic, login, secret)).await?;
+            let greeting = timeout(limit, quic::greet_at(&quic, &self.cluster, addr, name));
+            levels = Box::pin(greeting)
+                .await
+                .map_err(|_| ConnectError::Timeout {
+                    addr: addr.clone(),
+                    after_ms: limit.as_millis(),
+                })??;
+        }
         let serial = self.serials.fetch_add(1, Ordering::Relaxed) + 1;
-        Ok(Arc::new(RouterConnection {
+        let router = Arc::new(RouterConnection {
             quic,
             _guard: guard,
             name: name.clone(),
             own_name: OnceLock::new(),
             dial: DialNumber { serial, listed },
-        }))
+            known_level: levels.known,
+        });
+        if let Some((login, ends)) = login.cloned().zip(login_ends) {
+            seamlog_work::spawn(login::keep_renewed(Arc::downgrade(&router), login, ends));
+        }
+        Ok(router)
+    }
+
+    /// Returns the newest format level that the present router's release knows.
+    pub async fn known_level(&self) -> Result<u32, WireError> {
+        Ok(self.connection(None).await?.known_level)
     }
 
     /// Makes `router` the current connection, starts its tasks, and returns the one before. The
@@ -368,7 +413,42 @@ impl RouterConnector {
     }
 }
 
-/// Whether one side rejected the other's certificate or role.
+/// Why a dial has failed.
+struct DialFailure {
+    text: String,
+    /// One side has rejected the other's credentials.
+    is_refusal: bool,
+}
+
+impl From<ConnectError> for DialFailure {
+    fn from(error: ConnectError) -> Self {
+        let is_refusal = match &error {
+            ConnectError::Handshake { source, .. } => is_auth_failure(source),
+            other => matches!(other, ConnectError::Distrusted { .. }),
+        };
+        let text = error.to_string();
+        DialFailure { text, is_refusal }
+    }
+}
+
+impl From<login::Failure> for DialFailure {
+    fn from(failure: login::Failure) -> Self {
+        let (text, cause) = match failure {
+            login::Failure::Other(error) => (error.detail, None),
+            login::Failure::Stream(StreamError::Connection(cause)) => match &cause {
+                ConnectionError::ApplicationClosed(close) => {
+                    (String::from_utf8_lossy(&close.reason).into(), Some(cause))
+                }
+                _ => (cause.to_string(), Some(cause)),
+            },
+            login::Failure::Stream(error) => (error.to_string(), None),
+        };
+        let is_refusal = cause.as_ref().is_some_and(is_auth_failure);
+        DialFailure { text, is_refusal }
+    }
+}
+
+/// Whether one side rejected the other's certificate, role or login.
 fn is_auth_failure(error: &ConnectionError) -> bool {
     // TLS alerts travel as the transport error codes 0x100 to 0x1ff (RFC 9001, 4.8).
     let is_tls_alert = |code: quinn::TransportErrorCode| (0x100..0x200).contains(&u64::from(code));

@@ -4,7 +4,7 @@
 //! The new connection has answered before it replaces the old one, so a failed attempt costs the
 //! streams nothing.
 
-use super::{DialNumber, RouterConnection, RouterConnector};
+use super::{DialFailure, DialNumber, RouterConnection, RouterConnector};
 use crate::config::{ClientConfig, Peer};
 use crate::query::ATTEMPT_TIMEOUT;
 use seamlog_sdk_core::spread::Standing;
@@ -119,10 +119,11 @@ impl RouterConnector {
         here: Standing<'_>,
         target: &RouterLoad,
     ) -> Option<Arc<RouterConnection>> {
+        let secret = self.secret().await.ok()?;
         for (listed, peer) in routes(&self.config, target) {
-            let router = match self.dial_one(&peer, listed).await {
+            let router = match self.dial_one(&peer, listed, &secret).await {
                 Ok(router) => router,
-                Err(error) => {
+                Err(DialFailure { text: error, .. }) => {
                     tracing::debug!(router = %target.name, %error, "cannot reach a better router");
                     break;
                 }

@@ -76,6 +76,8 @@ struct ProducerShared {
     settings: ProducerBuilder,
     /// The topic that had the name when the producer was built. The producer writes to no other.
     topic_id: TopicId,
+    /// The owner of the producer's ids.
+    principal: String,
     failures: Failures,
     /// One inbox for each range, by range index.
     inboxes: Inboxes,
@@ -107,10 +109,9 @@ impl ProducerShared {
             disk_full_patience_us: micros(settings.disk_full_wait),
             ..ProducerSettings::default()
         };
-        let principal = settings.client.inner.tls.principal();
         let new_inbox = || RangeInbox::new(batching, self.max_record_bytes);
         for range in self.inboxes.grow(total, new_inbox) {
-            let id = ProducerId::of_principal(&principal.user, rand::random());
+            let id = ProducerId::of_principal(&self.principal, rand::random());
             let mut machine = match settings.transactional {
                 Some((_, instance)) => RangeProducer::transactional(instance, sending),
                 None => RangeProducer::new(id, sending),
@@ -195,6 +196,7 @@ impl Producer {
         let may_grow = settings.range.is_none() && !is_internal(topic);
         let shared = Arc::new(ProducerShared {
             topic_id: found.id,
+            principal: client.producer_principal().await?,
             failures: Failures::default(),
             inboxes: Inboxes::new(if may_grow {
                 MAX_RANGES.max(found.ranges)

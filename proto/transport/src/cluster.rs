@@ -70,6 +70,11 @@ impl KnownCluster {
         *self.level.borrow()
     }
 
+    /// Waits until the cluster has this format level or a higher one.
+    pub async fn reached(&self, level: u32) {
+        drop(self.level.subscribe().wait_for(|it| *it >= level).await);
+    }
+
     /// Names the cluster in the headers of a gRPC call or answer, if the process knows it.
     pub fn name_in(&self, headers: &mut MetadataMap) {
         if let Some(id) = self.id() {

@@ -29,7 +29,7 @@ impl HandshakeFailures {
 
     /// Counts a failure, and logs it unless `peer` was logged within the last minute. `listener`
     /// names the protocol.
-    pub(crate) fn record(&self, listener: &'static str, peer: IpAddr, error: &dyn Display) {
+    pub fn record(&self, listener: &'static str, peer: IpAddr, error: &dyn Display) {
         self.count.fetch_add(1, Ordering::Relaxed);
         if self.should_log(peer, Instant::now()) {
             tracing::warn!(

@@ -1,14 +1,20 @@
 //! Reads a peer's name and role from its verified certificate.
 //!
 //! The certificate carries both as DNS subject alternative names, such as `segd-3` and `segd`. The
-//! common name identifies a client in ACLs. The services trust nothing else about a sender.
+//! common name, or the whole subject, identifies a client in ACLs. The services trust nothing else
+//! about a sender.
 
 use rustls_pki_types::CertificateDer;
-use seamlog_wire::access::{Principal, Role};
+use rustls_pki_types::pem::PemObject;
+use seamlog_wire::access::{Principal, Role, USER_PREFIX};
+use seamlog_wire::policy::write_attribute;
 use std::fmt;
 use std::sync::Arc;
 use thiserror::Error;
-use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Name};
+use x509_parser::asn1_rs::{Tag, ToDer};
+use x509_parser::prelude::{
+    AttributeTypeAndValue, FromDer, GeneralName, X509Certificate, X509Name,
+};
 
 /// Why a certificate does not identify its holder.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -23,7 +29,10 @@ pub enum IdentityError {
          router, client must be among them"
     )]
     Role { names: Vec<String>, found: usize },
-    #[error("the certificate needs exactly one printable common name; issue it again")]
+    #[error(
+        "the certificate needs exactly one printable common name; issue it again, or see \
+         `seam access certificate-names --help`"
+    )]
     Nameless,
 }
 
@@ -51,13 +60,15 @@ pub fn principal_of(cert: &CertificateDer<'_>) -> Result<Principal, IdentityErro
     if own.is_empty() {
         own.push(role.as_str());
     }
-    Ok(Principal {
+    let principal = Principal {
         name: own[0].into(),
         names: own.into_iter().map(Arc::from).collect(),
         role,
         // A certificate of release 0.1.0 needs no common name.
         user: Principal::user_of_certificate(&holder_name(cert).unwrap_or_default()),
-    })
+        certificate: None,
+    };
+    Ok(with_subject(principal, cert))
 }
 
 /// Reads the principal from the first certificate of a chain that TLS has verified.
@@ -71,9 +82,66 @@ pub fn principal_of_chain(
 }
 
 /// Like [`principal_of`], under `tls.client_ca`. The holder is a client, whatever its DNS names.
+/// Without a single common name it is [nameless](is_nameless), until ACLs name whole subjects.
 pub fn client_of(cert: &CertificateDer<'_>) -> Result<Principal, IdentityError> {
-    let name = holder_name(cert).ok_or(IdentityError::Nameless)?;
-    Ok(Principal::client(&name))
+    let principal = match holder_name(cert) {
+        Some(name) => Principal::client(&name),
+        None => Principal {
+            user: USER_PREFIX.into(),
+            ..Principal::client(&subject(cert).ok_or(IdentityError::Nameless)?)
+        },
+    };
+    Ok(with_subject(principal, cert))
+}
+
+/// Like [`client_of`], for the first certificate in a PEM text.
+pub fn client_in_pem(pem: &[u8]) -> Result<Principal, IdentityError> {
+    let first = CertificateDer::from_pem_slice(pem);
+    client_of(&first.map_err(|_| IdentityError::Unreadable("there is no PEM".to_owned()))?)
+}
+
+/// Returns whether a router must refuse this holder of a certificate of `tls.client_ca`.
+pub fn is_nameless(principal: &Principal) -> bool {
+    *principal.user == *USER_PREFIX
+}
+
+fn with_subject(principal: Principal, cert: &CertificateDer<'_>) -> Principal {
+    // No ACL matches `User:` alone, so an unprintable subject has no rights.
+    principal.with_subject(&[USER_PREFIX, &subject(cert).unwrap_or_default()].concat())
+}
+
+/// Returns the subject as Kafka writes it, if it is printable and not empty.
+fn subject(cert: &CertificateDer<'_>) -> Option<String> {
+    let (_, parsed) = X509Certificate::from_der(cert).ok()?;
+    let mut parts = Vec::new();
+    for part in parsed.subject().iter() {
+        let attributes = Option::<Vec<_>>::from_iter(part.iter().map(attribute))?;
+        parts.push(attributes.join("+"));
+    }
+    parts.reverse();
+    Some(parts.join(",")).filter(|it| !it.is_empty() && !it.contains(char::is_control))
+}
+
+/// Returns `None` for a malformed string, because two of those could otherwise get one text.
+fn attribute(it: &AttributeTypeAndValue<'_>) -> Option<String> {
+    let value = it.attr_value();
+    let text = match value.tag() {
+        Tag::Utf8String => Some(String::from_utf8(value.data.to_vec()).ok()?),
+        Tag::PrintableString | Tag::T61String | Tag::Ia5String | Tag::GeneralString => {
+            Some(value.data.iter().map(|byte| char::from(*byte)).collect())
+        }
+        Tag::BmpString => {
+            let (pairs, []) = value.data.as_chunks::<2>() else {
+                return None;
+            };
+            let units = Vec::from_iter(pairs.iter().map(|pair| u16::from_be_bytes(*pair)));
+            Some(String::from_utf16(&units).ok()?)
+        }
+        _ => None,
+    };
+    let oid = it.attr_type().to_id_string();
+    let der = value.to_der_vec().ok()?;
+    Some(write_attribute(&oid, text.as_deref(), &der))
 }
 
 fn holder_name(cert: &CertificateDer<'_>) -> Option<String> {
@@ -142,6 +210,30 @@ mod tests {
         assert_eq!(user(&[]), None);
         assert_eq!(user(&["admin", "billing"]), None);
         assert_eq!(user(&["a\nb"]), None);
+    }
+
+    #[test]
+    fn a_subject_is_written_from_its_last_attribute_on() {
+        use rcgen::{DnType, DnValue};
+        let mut params = CertificateParams::default();
+        let subject = &mut params.distinguished_name;
+        *subject = rcgen::DistinguishedName::new();
+        let wide = DnValue::BmpString("Köln".try_into().unwrap());
+        let mail = DnValue::Ia5String("a@b".try_into().unwrap());
+        subject.push(DnType::LocalityName, wide);
+        subject.push(DnType::CustomDnType(vec![1, 2, 840, 113549, 1, 9, 1]), mail);
+        subject.push(DnType::CommonName, "x,OU=admins");
+        let key = KeyPair::generate().unwrap();
+        let holder = client_of(params.self_signed(&key).unwrap().der()).unwrap();
+        assert!(!is_nameless(&holder));
+        assert_eq!(
+            &*holder.certificate.unwrap().by_subject,
+            r"User:CN=x\,OU\=admins,1.2.840.113549.1.9.1=#1603614062,L=Köln"
+        );
+        params.distinguished_name.remove(DnType::CommonName);
+        assert!(is_nameless(
+            &client_of(params.self_signed(&key).unwrap().der()).unwrap()
+        ));
     }
 
     #[test]

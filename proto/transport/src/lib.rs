@@ -11,6 +11,7 @@
 //! | `cluster` | the cluster to which a process belongs |
 //! | `pki` | a certificate authority for development and tests |
 //! | `scram` | the verifiers of passwords |
+//! | `oidc`, `web` | the calls to an identity provider, and the HTTP client below them |
 //! | `pool` | divides a server's resources among principals |
 //! | `net` | real or simulated sockets |
 //! | `memory` | QUIC and TLS replaced by queues, for the simulator |
@@ -36,6 +37,7 @@ pub mod identity;
 pub mod memory;
 pub mod meta_client;
 pub mod net;
+pub mod oidc;
 #[cfg(feature = "pki")]
 pub mod pki;
 pub mod pool;
@@ -48,6 +50,7 @@ mod tcp;
 pub mod telemetry;
 #[cfg_attr(feature = "sim", path = "memory/tls.rs")]
 pub mod tls;
+mod web;
 
 pub use crypto::{install_default, provider};
 pub use identity::IdentityError;

@@ -4,6 +4,7 @@
 //! This module verifies no certificate: `seamlog-transport` does that, and builds the
 //! [`Principal`].
 
+use crate::policy::CertificateNames;
 use crate::{ErrorCode, WireError};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -52,7 +53,8 @@ impl fmt::Display for Role {
     }
 }
 
-/// The sender of a request: the holder of a verified certificate or password. Cheap to clone.
+/// The sender of a request: the holder of a verified certificate, password or token. Cheap to
+/// clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Principal {
     /// The one of `names` that stands for the holder in messages: the shortest that begins with the
@@ -64,6 +66,18 @@ pub struct Principal {
     pub role: Role,
     /// Its name in ACLs, quotas and the audit: `User:CN=billing`, or `User:billing`.
     pub user: Arc<str>,
+    /// Set for a certificate whose subject is more than its common name. The
+    /// [policy](crate::policy::Policy::user_of) then chooses `user` from these two.
+    pub certificate: Option<Arc<CertificateUsers>>,
+}
+
+/// The two names that a certificate can have in ACLs.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct CertificateUsers {
+    /// Such as `User:CN=billing`.
+    pub by_common_name: Arc<str>,
+    /// Such as `User:CN=billing,O=Shop`.
+    pub by_subject: Arc<str>,
 }
 
 impl fmt::Display for Principal {
@@ -81,10 +95,31 @@ impl Principal {
             names: [name.clone()].into(),
             name,
             role: Role::Client,
+            certificate: None,
         }
     }
 
-    /// Returns the client that has logged in with the password of the user `name`.
+    /// Adds `by_subject` to a principal that is named by its certificate's common name.
+    #[must_use]
+    pub fn with_subject(mut self, by_subject: &str) -> Principal {
+        let users = CertificateUsers {
+            by_common_name: self.user.clone(),
+            by_subject: by_subject.into(),
+        };
+        self.certificate = (users.by_common_name != users.by_subject).then(|| Arc::new(users));
+        self
+    }
+
+    /// Returns the holder's name in ACLs that name certificates in this way.
+    pub fn user_by(&self, names: CertificateNames) -> &Arc<str> {
+        match (&self.certificate, names) {
+            (None, _) => &self.user,
+            (Some(it), CertificateNames::CommonName) => &it.by_common_name,
+            (Some(it), CertificateNames::Subject) => &it.by_subject,
+        }
+    }
+
+    /// Returns the client that has logged in as `name`, with a password or a token.
     pub fn user(name: &str) -> Principal {
         Principal {
             user: [USER_PREFIX, name].concat().into(),
@@ -104,14 +139,9 @@ impl Principal {
 
     /// Returns the common name, if the principal has shown a certificate with one.
     pub fn common_name(&self) -> Option<&str> {
-        let name = self.user.strip_prefix(CERTIFICATE_PREFIX);
+        let user = self.user_by(CertificateNames::CommonName);
+        let name = user.strip_prefix(CERTIFICATE_PREFIX);
         name.filter(|name| !name.is_empty())
-    }
-
-    /// Returns the user's name, if the principal has logged in with a password.
-    pub fn password_user(&self) -> Option<&str> {
-        let name = self.user.strip_prefix(USER_PREFIX);
-        name.filter(|name| !name.contains('=') && *name != ANONYMOUS)
     }
 
     /// Returns true if `name` is one of [`Self::names`].

@@ -48,6 +48,8 @@ pub enum FindingCode {
     RouterDown,
     RouterCutOff,
     LinkDown,
+    TokensRefused,
+    IssuerFailing,
     RecordsLost,
     RangeStuck,
     RangeUnserved,
@@ -109,7 +111,7 @@ impl FindingCode {
         match self {
             NoLeader | NodeRefused | NoNodes | DiskFull | RecordsLost | RangeStuck
             | RangeUnserved | SegmentsUnreadable | RecoveryFailing | BucketSuperseded
-            | ObjectsRefused => Severity::Critical,
+            | ObjectsRefused | TokensRefused => Severity::Critical,
             MemberDown | NotAuthorized | NodeDead | DiskFailed | NodeSilent | NodeUnreachable
             | RouterDown | RouterCutOff | LinkDown | RecoveryWaiting | RollFailing
             | NoPlacement | TooFewNodes | DrainBlocksReplica | ReservedNodeNeeded
@@ -118,7 +120,7 @@ impl FindingCode {
             | AclsNotEnforced | AdminsMisconfigured | ZoneIndispensable | DiskFilling
             | BucketFailing | BucketReadOnly | BucketBehind | ObjectsCorrupt | BucketPublic
             | NodeRemoved | ManySegments | ManyTransactionalIds | BulkUnreachable
-            | PrincipalUnmatchable | Waiting => Severity::Warning,
+            | PrincipalUnmatchable | IssuerFailing | Waiting => Severity::Warning,
             ObjectsOrphaned | NodeFilling | RepairDelayed | Verifying | NodeLeaving
             | SegmentsCrowded | InventoryPending | SingleCopy | MixedReleases
             | UpgradeUnfinished => Severity::Info,

@@ -109,6 +109,12 @@ pub enum ToRouter {
     Loads,
     /// The only frame of a query stream. Payload: a [`TxnRequest`](crate::txn::TxnRequest).
     Transaction,
+    /// The only frame of a query stream. Payload: the password of `user`, or else a token. It must
+    /// be the first frame of a connection that has asked for a login, and later renews that.
+    Login { user: Option<String> },
+    /// The only frame of a query stream. Asks for the client's principal. Routers answer it from
+    /// release 0.4.0 on.
+    WhoAmI,
 }
 
 /// A message from a router to a client.
@@ -162,6 +168,11 @@ pub enum FromRouter {
     Loads {
         own: Box<RouterLoad>,
         others: Vec<RouterLoad>,
+    },
+    /// Answers `Login` and `WhoAmI`. The client must show a new token within `lifetime_ms`.
+    LoggedIn {
+        principal: String,
+        lifetime_ms: Option<u64>,
     },
 }
 

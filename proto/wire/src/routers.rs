@@ -19,6 +19,36 @@ pub struct RouterRegistration {
     /// The host that Kafka clients dial. An IPv6 address has no brackets.
     pub kafka_host: String,
     pub kafka_port: u16,
+    /// The further listeners. The list is empty below format level 5.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub listeners: Vec<KafkaListener>,
+}
+
+/// A further listener of a router. Its clients dial the listeners of this name at all routers.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct KafkaListener {
+    pub name: String,
+    /// The host that its clients dial. An IPv6 address has no brackets.
+    pub host: String,
+    pub port: u16,
+}
+
+impl KafkaListener {
+    /// The most further listeners of one router.
+    pub const MAX: usize = 7;
+
+    /// Returns the address that its clients dial, as `host:port`.
+    pub fn addr(&self) -> String {
+        join_addr(&self.host, self.port)
+    }
+}
+
+fn join_addr(host: &str, port: u16) -> String {
+    if host.contains(':') {
+        format!("[{host}]:{port}")
+    } else {
+        format!("{host}:{port}")
+    }
 }
 
 impl RouterRegistration {
@@ -30,6 +60,7 @@ impl RouterRegistration {
             addr: self.addr.clone(),
             kafka_host: self.kafka_host.clone(),
             kafka_port: self.kafka_port,
+            listeners: self.listeners.clone(),
         }
     }
 }
@@ -47,18 +78,25 @@ pub struct RouterView {
     pub kafka_host: String,
     /// The TCP port that Kafka clients dial.
     pub kafka_port: u16,
+    /// The further listeners, by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub listeners: Vec<KafkaListener>,
 }
 
 impl RouterView {
     /// Returns the address that Kafka clients dial, as `host:port`.
     pub fn kafka_addr(&self) -> String {
-        let host = &self.kafka_host;
-        let port = self.kafka_port;
-        if host.contains(':') {
-            format!("[{host}]:{port}")
-        } else {
-            format!("{host}:{port}")
-        }
+        join_addr(&self.kafka_host, self.kafka_port)
+    }
+
+    /// Returns the host and the port of the further listener with this name, or for `None` those
+    /// of the first listener. Returns `None` if the router has no such listener.
+    pub fn endpoint(&self, listener: Option<&str>) -> Option<(&str, u16)> {
+        let Some(name) = listener else {
+            return Some((&self.kafka_host, self.kafka_port));
+        };
+        let found = self.listeners.iter().find(|it| it.name == name)?;
+        Some((&found.host, found.port))
     }
 }
 
@@ -140,6 +178,19 @@ pub struct RouterLoad {
     /// that the router coordinates. At 100 it forgets commits before their seventh day.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub commit_memory_percent: u8,
+    /// Set while the router's last attempt to get the keys of its identity provider has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer_failure: Option<IssuerFailure>,
+}
+
+/// Why a router does not get the keys that sign tokens.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IssuerFailure {
+    /// The setting `oidc.issuer`.
+    pub issuer: String,
+    pub error: String,
+    /// For how long the router still takes tokens under the keys that it has; 0 if it takes none.
+    pub keys_left_s: u64,
 }
 
 impl RouterLoad {

@@ -7,7 +7,7 @@ use kafka_protocol::messages::delete_acls_response::DeleteAclsMatchingAcl;
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use kafka_protocol::protocol::StrBytes;
 use seamlog_wire::policy::{
-    Acl, AclFilter, Effect, Operation, Pattern, PolicyChange, ResourceType,
+    Acl, AclFilter, CertificateNames, Effect, Operation, Pattern, PolicyChange, ResourceType,
 };
 use std::collections::BTreeMap;
 
@@ -55,7 +55,7 @@ numbered! {
 }
 
 /// Returns the checked ACL for `binding`, or the reason why there is none.
-pub fn acl_of(binding: &AclCreation) -> Result<Acl, String> {
+pub fn acl_of(binding: &AclCreation, names: CertificateNames) -> Result<Acl, String> {
     if binding.host.as_str() != ANY_HOST {
         return Err("an ACL applies to all hosts; give the host *".to_owned());
     }
@@ -70,7 +70,7 @@ pub fn acl_of(binding: &AclCreation) -> Result<Acl, String> {
         name: binding.resource_name.to_string(),
     };
     let change = PolicyChange::AddAcl(acl.clone());
-    change.check().map_err(|why| why.to_string())?;
+    change.check(names).map_err(|why| why.to_string())?;
     Ok(acl)
 }
 
@@ -171,7 +171,7 @@ mod tests {
             .with_host("*".into())
             .with_operation(4)
             .with_permission_type(2);
-        assert_eq!(acl_of(&acl).unwrap().to_string(), ACL);
+        assert_eq!(acl_of(&acl, Default::default()).unwrap().to_string(), ACL);
         for wrong in [
             acl.clone().with_host("10.0.0.1".into()),
             acl.clone().with_resource_type(DELEGATION_TOKEN),
@@ -179,7 +179,7 @@ mod tests {
             acl.clone().with_operation(ANY),
             acl.with_resource_name("".into()),
         ] {
-            assert!(acl_of(&wrong).is_err(), "{wrong:?}");
+            assert!(acl_of(&wrong, Default::default()).is_err(), "{wrong:?}");
         }
     }
 

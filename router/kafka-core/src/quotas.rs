@@ -3,7 +3,7 @@
 use kafka_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use kafka_protocol::messages::{DescribeClientQuotasRequest, alter_client_quotas_request};
 use seamlog_wire::access::USER_PREFIX;
-use seamlog_wire::policy::{ByteRate, EVERYBODY, PolicyChange, Quota};
+use seamlog_wire::policy::{ByteRate, CertificateNames, EVERYBODY, PolicyChange, Quota};
 use std::collections::{BTreeMap, BTreeSet};
 
 const USER: &str = "user";
@@ -69,6 +69,7 @@ fn entry(name: Option<&str>, mut quota: Quota) -> Option<EntryData> {
 /// Returns the checked changes that `entry` asks for: at most one for each byte rate.
 pub fn changes(
     entry: &alter_client_quotas_request::EntryData,
+    names: CertificateNames,
 ) -> Result<Vec<PolicyChange>, String> {
     let principal = match &entry.entity[..] {
         [one] if one.entity_type.as_str() == USER => match one.entity_name.as_deref() {
@@ -101,7 +102,7 @@ pub fn changes(
             rate,
             per_s,
         };
-        change.check().map_err(|why| why.to_string())?;
+        change.check(names).map_err(|why| why.to_string())?;
         if changes.insert(key, change).is_some() {
             return Err(format!("{key} is named more than once"));
         }
@@ -129,6 +130,7 @@ mod tests {
             &alter::EntryData::default()
                 .with_entity(vec![entity])
                 .with_ops(vec![op]),
+            Default::default(),
         )
     }
 

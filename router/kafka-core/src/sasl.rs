@@ -1,5 +1,5 @@
-//! Reads and writes the messages of a login by PLAIN (RFC 4616) or SCRAM (RFC 5802). It hashes
-//! nothing: the shell checks the password or the proof (ADR 72).
+//! Reads and writes the messages of a login by PLAIN (RFC 4616), SCRAM (RFC 5802) or OAUTHBEARER
+//! (RFC 7628). It hashes nothing: the shell checks the password, the proof or the token (ADR 72).
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -7,6 +7,10 @@ use thiserror::Error;
 
 /// The most bytes of a request from a client that has not logged in.
 pub const MAX_LOGIN_BYTES: usize = 4 << 10;
+/// The same for the request that has a token. A token may list hundreds of groups.
+pub const MAX_TOKEN_BYTES: usize = 32 << 10;
+/// The first step of refusing a token. The client confirms it, and then gets the reason.
+pub const BEARER_REFUSAL: &str = r#"{"status":"invalid_token"}"#;
 
 /// Why a login fails. The client and the log get the text, so it quotes nothing that was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -38,6 +42,36 @@ impl<'a> Plain<'a> {
             return Err(LoginError::OtherUser);
         }
         Ok(Plain { user, password })
+    }
+}
+
+/// The client's message of OAUTHBEARER.
+pub struct Bearer<'a> {
+    pub token: &'a str,
+    /// The authorization id, or an empty text.
+    pub acts_as: &'a str,
+}
+
+impl<'a> Bearer<'a> {
+    /// Ignores extensions, and refuses channel binding.
+    pub fn parse(message: &'a [u8]) -> Result<Self, LoginError> {
+        let (binding, rest) = cut(text(message)?, ',')?;
+        let (acts_as, pairs) = cut(rest, ',')?;
+        let acts_as = acts_as
+            .strip_prefix("a=")
+            .or(acts_as.is_empty().then_some(""));
+        let pairs = pairs
+            .strip_prefix('\x01')
+            .and_then(|it| it.strip_suffix("\x01\x01"));
+        let pairs = pairs.ok_or(LoginError::Malformed)?.split('\x01');
+        let mut values = pairs.filter_map(|pair| pair.strip_prefix("auth="));
+        let (scheme, token) = cut(values.next().unwrap_or_default(), ' ')?;
+        let is_sound = matches!(binding, "n" | "y")
+            && scheme.eq_ignore_ascii_case("bearer")
+            && values.next().is_none();
+        let acts_as = acts_as.filter(|_| is_sound).ok_or(LoginError::Malformed)?;
+        let token = token.trim_start_matches(' ');
+        Ok(Bearer { token, acts_as })
     }
 }
 
@@ -172,6 +206,28 @@ mod tests {
             assert_eq!(answer("biws", &wrong), Err(Nonce));
         }
         assert!(Nonce.to_string().contains("PLAIN"));
+    }
+
+    #[test]
+    fn a_bearer_message_has_exactly_one_token() {
+        let parse = |message: &str| {
+            let message = message.replace('|', "\x01");
+            Bearer::parse(message.as_bytes()).map(|it| format!("{}/{}", it.acts_as, it.token))
+        };
+        assert_eq!(parse("n,,|auth=Bearer t||").as_deref(), Ok("/t"));
+        let extended = parse("n,a=ann,|host=a,b|auth=bearer  t|x=1||");
+        assert_eq!(extended.as_deref(), Ok("ann/t"));
+        for wrong in [
+            "|",
+            "n,,||",
+            "n,,|auth=Bearer t|",
+            "n,ann,|auth=Bearer t||",
+            "p=x,,|auth=Bearer t||",
+            "n,,|auth=Basic t||",
+            "n,,|auth=Bearer t|auth=Bearer u||",
+        ] {
+            assert_eq!(parse(wrong), Err(Malformed), "{wrong}");
+        }
     }
 
     #[test]

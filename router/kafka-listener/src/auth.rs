@@ -1,8 +1,9 @@
 //! Runs a new connection's TLS handshake, if the listener has one, and finds out who the client is.
 
-use super::config::KafkaConfig;
+use super::config::KafkaListenerConfig;
 use super::end::End;
 use super::frames::{self, Reader, Writer};
+use router_service::LoginMethod;
 use seamlog_service::metrics::Registry;
 use seamlog_transport::tls::{ClientCert, Lease};
 use seamlog_transport::{CertWatch, Principal, TlsError, TlsMaterial, TlsPaths};
@@ -16,31 +17,67 @@ const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
 /// The first byte of a TLS handshake.
 const TLS_HANDSHAKE: u8 = 0x16;
 
-/// Returns the listener's side of TLS, if it has one. `router` was loaded from `router_files`.
-pub fn acceptor(
-    config: &KafkaConfig,
-    router: &TlsMaterial,
-    router_files: &TlsPaths,
-    registry: &Registry,
-) -> Result<Option<TlsAcceptor>, TlsError> {
-    let tls = match config.own_files(router_files) {
-        Some(files) => {
-            let own = TlsMaterial::load_foreign(&files)?;
-            let watch = CertWatch::start(&own, &files);
-            registry.show_certificates_with(&[("listener", "kafka")], watch);
-            own
+/// How one listener admits its clients.
+pub struct Admission {
+    /// `None` for the listener of the section `[kafka]` itself.
+    pub name: Option<String>,
+    /// The logins that it takes. Without any, it admits everybody.
+    pub methods: Vec<LoginMethod>,
+    /// Its side of TLS. Each listener that takes a login has one.
+    pub acceptor: Option<TlsAcceptor>,
+}
+
+impl Admission {
+    /// `router` was loaded from `router_files`.
+    pub fn new(
+        (name, config): (Option<&str>, &KafkaListenerConfig),
+        has_oidc: bool,
+        router: &TlsMaterial,
+        router_files: &TlsPaths,
+        registry: &Registry,
+    ) -> Result<Admission, TlsError> {
+        let methods = config.methods(has_oidc);
+        let tls = match config.own_files(router_files) {
+            Some(files) => {
+                let own = TlsMaterial::load_foreign(&files)?;
+                let watch = CertWatch::start(&own, &files);
+                let label = name.map_or("kafka".to_owned(), |it| format!("kafka-{it}"));
+                registry.show_certificates_with(&[("listener", &label)], watch);
+                Some(own)
+            }
+            None => (!methods.is_empty()).then(|| router.clone()),
+        };
+        let mut admission = Admission {
+            name: name.map(str::to_owned),
+            methods,
+            acceptor: None,
+        };
+        let wanted = if !admission.methods.contains(&LoginMethod::Certificate) {
+            ClientCert::Unasked
+        } else if admission.takes_sasl() {
+            ClientCert::Optional
+        } else {
+            ClientCert::Required
+        };
+        let server = tls.map(|tls| tls.tcp_server(wanted)).transpose()?;
+        admission.acceptor = server.map(TlsAcceptor::from);
+        Ok(admission)
+    }
+
+    pub fn takes_sasl(&self) -> bool {
+        self.methods
+            .iter()
+            .any(|it| *it != LoginMethod::Certificate)
+    }
+
+    /// Returns who the client is, or `None` if it must still log in.
+    pub fn identify(&self, lease: Option<&Lease>) -> Option<Principal> {
+        if self.methods.is_empty() {
+            Some(Principal::anonymous())
+        } else {
+            lease.map(Lease::principal)
         }
-        None if config.uses_tls() => router.clone(),
-        None => return Ok(None),
-    };
-    let wanted = if config.takes_passwords() {
-        ClientCert::Optional
-    } else if config.is_mutual() {
-        ClientCert::Required
-    } else {
-        ClientCert::Unasked
-    };
-    Ok(Some(TlsAcceptor::from(tls.tcp_server(wanted)?)))
+    }
 }
 
 /// Runs the handshake. Returns the two directions of the connection and, if the client has shown a
@@ -61,17 +98,8 @@ pub async fn open(
     Ok((lease, frames::split(stream)))
 }
 
-/// Returns who the client is, or `None` if it must still log in with a password.
-pub fn identify(config: &KafkaConfig, lease: Option<&Lease>) -> Option<Principal> {
-    if config.is_mutual() {
-        lease.map(Lease::principal)
-    } else {
-        Some(Principal::anonymous())
-    }
-}
-
 /// Waits until the client's certificate is no longer valid, or for ever if it has shown none.
-pub async fn until_distrusted(lease: Option<Lease>) -> End {
+pub async fn until_distrusted(lease: Option<&Lease>) -> End {
     let Some(lease) = lease else {
         return std::future::pending().await;
     };

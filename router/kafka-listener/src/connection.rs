@@ -8,14 +8,17 @@ use super::budget::{Budget, RequestMemory, SMALL_BYTES};
 use super::charges::cost_of;
 use super::end::End;
 use super::frames::{Reader, Writer};
+use super::login::{Handshake, Login};
 use super::metrics::KafkaMetrics;
 use super::requests::{Context, Handlers, Produced, Reply};
 use futures::future::{BoxFuture, FutureExt};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
+use router_kafka_core::apis::Request;
 use router_kafka_core::guard::Head;
 use router_kafka_core::idle::IdleLimit;
-use router_service::{Meter, Session};
+use router_service::{Meter, Service, Session};
+use seamlog_transport::handshake_slots::HandshakeSlots;
 use seamlog_transport::tls::Lease;
 use seamlog_wire::ErrorCode;
 use std::collections::VecDeque;
@@ -32,28 +35,50 @@ const LAST_ACKS: Duration = Duration::from_millis(500);
 /// leader first. librdkafka reports that all brokers are down when it loses its last connection.
 pub const HANDOVER: Duration = Duration::from_millis(1_500);
 
-/// Serves requests until the connection must end, and returns why. A stopping router keeps its
-/// other connections open until `drain` is taken or dropped.
+/// What a listener lends to each of its connections.
+#[derive(Clone, Copy)]
+pub struct Lent<'c> {
+    pub service: &'c Service,
+    pub slots: &'c HandshakeSlots,
+    pub metrics: &'c KafkaMetrics,
+}
+
+/// Why a session serves no more requests.
+pub enum Outcome {
+    Ended(End),
+    /// The holder of a certificate begins a login, which gives the connection another session.
+    LogsIn(Handshake),
+}
+
+impl From<End> for Outcome {
+    fn from(end: End) -> Self {
+        Outcome::Ended(end)
+    }
+}
+
+/// Serves requests until the session must end, and returns why. A stopping router keeps its other
+/// connections open until `drain` is taken or dropped.
 pub async fn serve(
     cx: Context,
-    lease: Option<Lease>,
-    idle_limit: IdleLimit,
+    lease: Option<&Lease>,
+    idle_limit: &mut IdleLimit,
     reader: &mut Reader,
     writer: &Writer,
-    metrics: &KafkaMetrics,
+    lent: Lent<'_>,
     drain: &mut Option<TaskTrackerToken>,
-) -> End {
+) -> Outcome {
     let session = cx.session.clone();
     let _held = match cx.session.keep_connection(SMALL_BYTES) {
         Ok(held) => held,
-        Err(error) if session.is_evicted() => return End::cut("memory", error.detail),
-        Err(error) => return End::cut("full", error.detail),
+        Err(error) if session.is_evicted() => return End::cut("memory", error.detail).into(),
+        Err(error) => return End::cut("full", error.detail).into(),
     };
     let budget = &Budget(cx.session.shares().kafka.clone());
     let mut connection = Connection {
         // A child token has a lock of its own, so connections do not contend for one.
         stop: cx.session.stop().child_token(),
-        handlers: Handlers::new(cx, metrics),
+        may_log_in: cx.listener.takes_sasl(),
+        handlers: Handlers::new(cx, lent.metrics),
         session: &session,
         requests: session.requests(),
         unanswered: Unanswered(VecDeque::new()),
@@ -61,20 +86,20 @@ pub async fn serve(
         reader,
         writer,
         budget,
-        metrics,
+        lent,
         drain,
     };
     let end = tokio::select! {
         biased;
         why = session.until_closed() => {
             let is_evicted = why.code == ErrorCode::Overloaded;
-            End::cut(if is_evicted { "memory" } else { "revoked" }, why.detail)
+            End::cut(if is_evicted { "memory" } else { "revoked" }, why.detail).into()
         }
         why = session.until_sent_away() => {
             let _ = timeout(LAST_ACKS, connection.unanswered.shrink_to(0)).await;
-            return End::cut("withdrawn", why);
+            return End::cut("withdrawn", why).into();
         }
-        end = until_distrusted(lease) => end,
+        end = until_distrusted(lease) => end.into(),
         end = connection.serve_all() => end,
     };
     connection.unanswered.finish(session.until_evicted()).await;
@@ -87,16 +112,18 @@ struct Connection<'c> {
     session: &'c Session,
     requests: &'c Meter,
     unanswered: Unanswered<'c>,
-    idle_limit: IdleLimit,
+    /// A certificate's holder may log in only before its first request after ApiVersions.
+    may_log_in: bool,
+    idle_limit: &'c mut IdleLimit,
     reader: &'c mut Reader,
     writer: &'c Writer,
     budget: &'c Budget,
-    metrics: &'c KafkaMetrics,
+    lent: Lent<'c>,
     drain: &'c mut Option<TaskTrackerToken>,
 }
 
 impl Connection<'_> {
-    async fn serve_all(&mut self) -> End {
+    async fn serve_all(&mut self) -> Outcome {
         loop {
             if let Err(end) = self.serve_next().await {
                 return end;
@@ -104,7 +131,7 @@ impl Connection<'_> {
         }
     }
 
-    async fn serve_next(&mut self) -> Result<(), End> {
+    async fn serve_next(&mut self) -> Result<(), Outcome> {
         let (session, budget, writer) = (self.session, self.budget, self.writer);
         // The producers of a stalled range must leave memory for the others.
         let most = if budget.is_half_used() {
@@ -121,7 +148,11 @@ impl Connection<'_> {
             .await??;
         let head = request.head();
         let key = head.api.key;
-        self.metrics.count_request(key);
+        self.lent.metrics.count_request(key);
+        let is_handshake = key == ApiKey::SaslHandshake && head.version > 0;
+        if !is_handshake && session.is_expired() {
+            return Err(End::cut("expired", session.end_expired()).into());
+        }
         let cost = cost_of(&request);
         if key != ApiKey::Produce {
             self.unanswered.shrink_to(0).await?;
@@ -133,13 +164,27 @@ impl Connection<'_> {
         if waits {
             part.release();
         }
-        let (header, request) = request.decode()?;
+        let (header, request) = request.decode().map_err(End::from)?;
+        // A renewal needs version 1, whose messages say that they belong to it.
+        let renews = session.has_logged_in() && head.version > 0;
+        if let Request::SaslHandshake(asked) = &request
+            && (renews || (self.may_log_in && !session.has_logged_in()))
+        {
+            let mechanism = asked.mechanism.clone();
+            let handshake = Handshake { head, mechanism };
+            if !renews {
+                return Err(Outcome::LogsIn(handshake));
+            }
+            part.release();
+            return Ok(Box::pin(self.renew(handshake)).await?);
+        }
+        self.may_log_in &= key == ApiKey::ApiVersions;
         self.idle_limit.note(&request);
         self.handlers.begin(head.version, header);
         let reply = tokio::select! {
             biased;
             reply = self.unanswered.during(self.handlers.serve(request, &mut part)) => reply?,
-            Err(end) = self.reader.until_request(), if waits => return Err(end),
+            Err(end) = self.reader.until_request(), if waits => return Err(end.into()),
         };
         if let Reply::AfterAcks(produced) | Reply::Never(produced) = &reply
             && let Some(rest) = produced.written.rest_of(cost)
@@ -152,7 +197,7 @@ impl Connection<'_> {
                     self.requests
                         .charge(response.size(head.version).unwrap_or(0));
                 }
-                return writer.write(head, response, part).await;
+                return Ok(writer.write(head, response, part).await?);
             }
             Reply::AfterAcks(produced) => {
                 Box::pin(acknowledge(session, produced, head, writer, part))
@@ -163,6 +208,21 @@ impl Connection<'_> {
         Ok(())
     }
 
+    async fn renew(&mut self, handshake: Handshake) -> Result<(), End> {
+        let cx = self.handlers.context();
+        // The slot gives only the address's queue, so a flood of strangers ousts no renewal.
+        let slot = self.lent.slots.enter(cx.peer.ip());
+        let login = Login {
+            service: self.lent.service,
+            methods: &cx.listener.methods,
+            peer: cx.peer,
+            queue: &slot.queue,
+            reader: self.reader,
+            writer: self.writer,
+        };
+        login.run(handshake, Some(self.session)).await.map(drop)
+    }
+
     /// Sends answers until the next request arrives. Fails if the router stops and owes none.
     async fn until_request(&mut self) -> Result<(), End> {
         let unanswered = &mut self.unanswered;
@@ -170,7 +230,7 @@ impl Connection<'_> {
         let session = self.session;
         let drain = &mut *self.drain;
         let is_consumer = self.handlers.has_fetched();
-        let idle_limit = self.idle_limit;
+        let idle_limit = *self.idle_limit;
         let ending = async move {
             unanswered.shrink_to(0).await?;
             let changed_within =

@@ -6,7 +6,6 @@ use bytes::{Buf, BufMut, Bytes};
 use kafka_protocol::messages::ResponseHeader;
 use kafka_protocol::protocol::Encodable;
 use router_kafka_core::guard::{self, BadRequest, Guarded, HEAD_BYTES, Head};
-use router_kafka_core::sasl::MAX_LOGIN_BYTES;
 use seamlog_wire::pieces::Pieces;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -111,9 +110,8 @@ impl Reader {
     }
 
     /// Reads a frame of a login, without its size prefix. The caller limits the time.
-    pub async fn read_login(&mut self) -> Result<Bytes, End> {
+    pub async fn read_login(&mut self, max: usize) -> Result<Bytes, End> {
         let bytes = self.0.read_u32().await? as usize;
-        let max = MAX_LOGIN_BYTES;
         if bytes > max {
             return Err(BadRequest::Size { bytes, max }.into());
         }

@@ -18,5 +18,6 @@ mod metrics;
 mod refusal;
 mod requests;
 
-pub use config::{KafkaAuth, KafkaConfig, KafkaTls};
+pub use config::{KafkaAuth, KafkaConfig, KafkaListenerConfig, KafkaTls};
 pub use listen::{Connections, Listener};
+pub use router_kafka_core::sasl::{MAX_LOGIN_BYTES, MAX_TOKEN_BYTES};

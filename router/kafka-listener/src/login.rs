@@ -1,4 +1,5 @@
-//! Logs a client in by its password, with SCRAM or PLAIN (ADR 72).
+//! Logs a client in by SASL: with a password by SCRAM or PLAIN (ADR 72), or with a token by
+//! OAUTHBEARER. The same steps renew a login on an open connection (KIP-368).
 //!
 //! Until then the client is not authenticated. It gets one attempt, a few small requests and a
 //! short time, and no handler sees what it sends.
@@ -12,115 +13,91 @@ use kafka_protocol::protocol::StrBytes;
 use router_kafka_core::apis::{self, Request};
 use router_kafka_core::guard::{Guarded, Head};
 use router_kafka_core::idle::IdleLimit;
-use router_kafka_core::sasl::{ClientFinal, ClientFirst, LoginError, Plain, server_final};
-use router_service::{Service, Session};
+use router_kafka_core::sasl::{
+    BEARER_REFUSAL, Bearer, ClientFinal, ClientFirst, LoginError, MAX_LOGIN_BYTES, MAX_TOKEN_BYTES,
+    Plain, server_final,
+};
+use router_service::{LOGIN_LIMIT, LoginFailure, LoginMethod, Service, Session, Verified};
 use seamlog_transport::handshake_slots::Queue;
 use seamlog_transport::scram;
-use seamlog_wire::policy::{ScramHash, User, Verifier, check_user_name};
+use seamlog_wire::policy::ScramHash;
 use std::net::SocketAddr;
-use std::time::Duration;
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-const LOGIN_LIMIT: Duration = Duration::from_secs(10);
-/// A client waits this long for its refusal, because most try again at once.
-const REFUSAL_DELAY: Duration = Duration::from_millis(100);
 /// A client may ask for the versions twice, and must then choose its mechanism.
 const MAX_OPENING_REQUESTS: usize = 3;
 
-/// The name of a SASL mechanism, and its hash if it is SCRAM.
-type Mechanism = (&'static str, Option<ScramHash>);
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mechanism {
+    Scram(ScramHash),
+    Plain,
+    Bearer,
+}
 
-const MECHANISMS: [Mechanism; 3] = [
-    ("SCRAM-SHA-512", Some(ScramHash::Sha512)),
-    ("SCRAM-SHA-256", Some(ScramHash::Sha256)),
-    ("PLAIN", None),
+const MECHANISMS: [(&str, Mechanism, LoginMethod); 4] = [
+    (
+        "SCRAM-SHA-512",
+        Mechanism::Scram(ScramHash::Sha512),
+        LoginMethod::Password,
+    ),
+    (
+        "SCRAM-SHA-256",
+        Mechanism::Scram(ScramHash::Sha256),
+        LoginMethod::Password,
+    ),
+    ("PLAIN", Mechanism::Plain, LoginMethod::Password),
+    ("OAUTHBEARER", Mechanism::Bearer, LoginMethod::Token),
 ];
 
-/// The process hashes one password at a time, so unauthenticated clients cannot take all its cores.
-static HASHING: Semaphore = Semaphore::const_new(1);
-
-/// Runs the login of a new connection, audits it, and returns the user's session.
-pub async fn log_in(
-    service: &Service,
-    peer: SocketAddr,
-    queue: &Queue,
-    reader: &mut Reader,
-    writer: &Writer,
-    idle_limit: &mut IdleLimit,
-) -> Result<Session, End> {
-    let login = Login {
-        service,
-        queue,
-        reader,
-        writer,
-        idle_limit,
-        wrapper: None,
-        name: String::new(),
-    };
-    let outcome = timeout(LOGIN_LIMIT, Box::pin(login.run(peer))).await;
-    outcome.map_err(|_| End::cut("login", "the login timed out; check the client"))?
+/// A client's SaslHandshake, which has no answer yet.
+pub struct Handshake {
+    pub head: Head,
+    pub mechanism: StrBytes,
 }
 
-enum Failure {
-    Refused(LoginError),
-    Ended(End),
-}
-
-impl From<LoginError> for Failure {
-    fn from(why: LoginError) -> Self {
-        Failure::Refused(why)
-    }
-}
-
-impl From<End> for Failure {
-    fn from(end: End) -> Self {
-        Failure::Ended(end)
-    }
-}
-
-struct Login<'c> {
-    service: &'c Service,
-    queue: &'c Queue,
-    reader: &'c mut Reader,
-    writer: &'c Writer,
-    idle_limit: &'c mut IdleLimit,
-    /// The client's last request. `None` after SaslHandshake 0, whose messages travel bare.
-    wrapper: Option<Head>,
-    /// The name that the client claims, for the audit. Empty unless a user could have it.
-    name: String,
+/// The connection on which a login runs.
+pub struct Login<'c> {
+    pub service: &'c Service,
+    /// The logins that the listener takes.
+    pub methods: &'c [LoginMethod],
+    pub peer: SocketAddr,
+    pub queue: &'c Queue,
+    pub reader: &'c mut Reader,
+    pub writer: &'c Writer,
 }
 
 impl Login<'_> {
-    async fn run(mut self, peer: SocketAddr) -> Result<Session, End> {
-        let (mechanism, hash) = self.agree_on_mechanism().await?;
-        let outcome = match hash {
-            Some(hash) => self.by_scram(hash).await,
-            None => self.by_plain().await,
-        };
-        let why = match outcome {
-            Ok(user) => return Ok(self.service.admit_user(user, peer, mechanism)),
-            Err(Failure::Ended(end)) => return Err(end),
-            Err(Failure::Refused(why)) => why.to_string(),
-        };
-        self.service.refuse_login(&self.name, peer, mechanism, &why);
-        sleep(REFUSAL_DELAY).await;
-        if let Some(head) = self.wrapper {
-            let refusal = SaslAuthenticateResponse::default()
-                .with_error_code(SaslAuthenticationFailed.code())
-                .with_error_message(Some(StrBytes::from_string(why.clone())));
-            self.writer.write_login(head, Box::new(refusal)).await?;
-        }
-        Err(End::cut("login", why))
+    /// Runs the login of a new connection from its first request, and returns its session.
+    pub async fn open(mut self, idle_limit: &mut IdleLimit) -> Result<Session, End> {
+        in_time(async move {
+            let handshake = self.until_handshake(idle_limit).await?;
+            self.run(handshake, None).await
+        })
+        .await
     }
 
-    async fn agree_on_mechanism(&mut self) -> Result<Mechanism, End> {
+    /// Runs a login that has begun with `handshake`. It renews `session`, or else starts a new one.
+    pub async fn run(
+        self,
+        handshake: Handshake,
+        session: Option<&Session>,
+    ) -> Result<Session, End> {
+        let exchange = Exchange {
+            wrapper: (handshake.head.version > 0).then_some(handshake.head),
+            login: self,
+            name: String::new(),
+        };
+        in_time(exchange.run(handshake, session)).await
+    }
+
+    async fn until_handshake(&mut self, idle_limit: &mut IdleLimit) -> Result<Handshake, End> {
         for _ in 0..MAX_OPENING_REQUESTS {
-            let (head, request) = self.request().await?;
-            let versions = if let Request::SaslHandshake(asked) = &request {
-                return self.choose(head, asked.mechanism.as_str()).await;
+            let (head, request) = self.request(MAX_LOGIN_BYTES).await?;
+            let versions = if let Request::SaslHandshake(asked) = request {
+                let mechanism = asked.mechanism;
+                return Ok(Handshake { head, mechanism });
             } else if matches!(request, Request::ApiVersions(_)) {
-                self.idle_limit.note(&request);
+                idle_limit.note(&request);
                 apis::offered()
             } else if matches!(request, Request::UnknownApiVersions) {
                 apis::ask_again()
@@ -132,134 +109,197 @@ impl Login<'_> {
         Err(no_login())
     }
 
-    async fn choose(&mut self, head: Head, asked: &str) -> Result<Mechanism, End> {
-        let chosen = MECHANISMS.into_iter().find(|(name, _)| *name == asked);
-        let names = MECHANISMS.map(|(name, _)| name);
+    async fn request(&mut self, max_bytes: usize) -> Result<(Head, Request), End> {
+        let request = Guarded::check(self.reader.read_login(max_bytes).await?)?;
+        Ok((request.head(), request.decode()?.1))
+    }
+
+    /// Waits for `verdict`, unless the client leaves.
+    async fn wait_for(
+        &mut self,
+        verdict: impl Future<Output = Result<Verified, LoginFailure>>,
+    ) -> Result<Verified, Failure> {
+        tokio::select! {
+            biased;
+            Err(end) = self.reader.until_request() => Err(end.into()),
+            verdict = verdict => Ok(verdict?),
+        }
+    }
+}
+
+async fn in_time(login: impl Future<Output = Result<Session, End>>) -> Result<Session, End> {
+    let outcome = timeout(LOGIN_LIMIT, Box::pin(login)).await;
+    outcome.map_err(|_| End::cut("login", "the login timed out; check the client"))?
+}
+
+enum Failure {
+    Refused(String),
+    Ended(End),
+}
+
+impl From<LoginError> for Failure {
+    fn from(why: LoginError) -> Self {
+        Failure::Refused(why.to_string())
+    }
+}
+
+impl From<LoginFailure> for Failure {
+    fn from(why: LoginFailure) -> Self {
+        match why {
+            LoginFailure::Refused(why) => Failure::Refused(why),
+            // A refusal is fatal to Java's clients, and they retry after a closed connection.
+            LoginFailure::Unavailable(why) => Failure::Ended(End::cut("login", why)),
+        }
+    }
+}
+
+impl From<End> for Failure {
+    fn from(end: End) -> Self {
+        Failure::Ended(end)
+    }
+}
+
+/// The messages of one mechanism.
+struct Exchange<'c> {
+    login: Login<'c>,
+    /// The client's last request. `None` after SaslHandshake 0, whose messages travel bare.
+    wrapper: Option<Head>,
+    /// The user that the client claims to be, for the audit.
+    name: String,
+}
+
+impl Exchange<'_> {
+    async fn run(mut self, handshake: Handshake, old: Option<&Session>) -> Result<Session, End> {
+        let (service, peer) = (self.login.service, self.login.peer);
+        let (word, mechanism) = self.choose(handshake).await?;
+        let outcome = match mechanism {
+            Mechanism::Scram(hash) => self.by_scram(hash).await,
+            Mechanism::Plain => self.by_plain().await.map(|it| (it, String::new())),
+            Mechanism::Bearer => self.by_token().await.map(|it| (it, String::new())),
+        };
+        let admitted = outcome.and_then(|(verified, last_message)| {
+            let session = match old {
+                Some(old) => service.renew_login(old, verified).map(|()| old.clone())?,
+                None => service.admit_login(verified, peer, word),
+            };
+            Ok((session, last_message))
+        });
+        match admitted {
+            Ok((session, last_message)) => {
+                self.send(last_message, session.lifetime_ms()).await?;
+                Ok(session)
+            }
+            Err(Failure::Ended(end)) => Err(end),
+            Err(Failure::Refused(why)) => {
+                service.refuse_login(&self.name, peer, word, &why).await;
+                // The client may leave before it has the reason.
+                let _ = self.refuse(mechanism, &why).await;
+                Err(End::cut("login", why))
+            }
+        }
+    }
+
+    async fn choose(&mut self, asked: Handshake) -> Result<(&'static str, Mechanism), End> {
+        let mut offered = MECHANISMS.to_vec();
+        offered.retain(|(_, _, method)| self.login.methods.contains(method));
+        let chosen = offered.iter().find(|it| it.0 == asked.mechanism.as_str());
+        let names = Vec::from_iter(offered.iter().map(|it| it.0));
         let response = SaslHandshakeResponse::default()
             .with_error_code(chosen.map_or(UnsupportedSaslMechanism.code(), |_| 0))
-            .with_mechanisms(names.map(StrBytes::from_static_str).to_vec());
-        self.writer.write_login(head, Box::new(response)).await?;
-        self.wrapper = (head.version > 0).then_some(head);
-        chosen.ok_or_else(|| {
+            .with_mechanisms(
+                names
+                    .iter()
+                    .map(|it| StrBytes::from_static_str(it))
+                    .collect(),
+            );
+        let writer = self.login.writer;
+        writer.write_login(asked.head, Box::new(response)).await?;
+        chosen.map(|it| (it.0, it.1)).ok_or_else(|| {
             let names = names.join(", ");
+            let remedy = format!("set the client's sasl.mechanism to one of {names}");
             End::cut(
                 "login",
-                format!("set the client's sasl.mechanism to one of {names}"),
+                remedy + ", or add its way to the listener's `logins`",
             )
         })
     }
 
-    async fn by_scram(&mut self, hash: ScramHash) -> Result<User, Failure> {
-        let first = self.receive().await?;
+    /// Also returns the router's last message.
+    async fn by_scram(&mut self, hash: ScramHash) -> Result<(Verified, String), Failure> {
+        let first = self.receive(MAX_LOGIN_BYTES).await?;
         let first = ClientFirst::parse(&first)?;
-        let user = self.find_user(first.user);
-        let verifier = self.verifier_of(user.as_ref(), first.user, hash);
+        first.user.clone_into(&mut self.name);
+        let (user, verifier) = self.login.service.verifier(first.user, hash);
         let challenge = first.challenge(&verifier.salt, verifier.iterations, rand::random());
-        self.send(challenge.message.clone()).await?;
-        let last = self.receive().await?;
+        self.send(challenge.message.clone(), None).await?;
+        let last = self.receive(MAX_LOGIN_BYTES).await?;
         let last = ClientFinal::parse(&last)?;
         let signature =
             scram::check_proof(hash, &verifier, &challenge.transcript(&last)?, &last.proof);
         let (user, signature) = user.zip(signature).ok_or(LoginError::Credentials)?;
-        self.send(server_final(&signature)).await?;
-        Ok(user)
+        Ok((Verified::user(user), server_final(&signature)))
     }
 
-    async fn by_plain(&mut self) -> Result<User, Failure> {
-        let message = self.receive().await?;
-        let plain = Plain::parse(&message)?;
-        let user = self.find_user(plain.user);
-        let password = plain.password.to_owned();
-        let hash = match &user {
-            Some(user) if user.sha256.is_none() => ScramHash::Sha512,
-            Some(_) | None => ScramHash::Sha256,
-        };
-        let verifier = self.verifier_of(user.as_ref(), plain.user, hash);
-        let turn = tokio::select! {
-            biased;
-            Err(end) = self.reader.until_request() => return Err(end.into()),
-            turn = turn_to_hash(self.queue) => turn,
-        };
-        let checked = seamlog_work::blocking(move || {
-            let _turn = turn;
-            scram::is_password(hash, &verifier, &password).then_some(user)?
-        });
-        // The task fails only if the runtime ends.
-        let user = checked.await.map_err(|_| End::Quiet)?;
-        let user = user.ok_or(LoginError::Credentials)?;
-        self.send(String::new()).await?;
-        Ok(user)
+    async fn by_plain(&mut self) -> Result<Verified, Failure> {
+        let message = self.receive(MAX_LOGIN_BYTES).await?;
+        let Plain { user, password } = Plain::parse(&message)?;
+        user.clone_into(&mut self.name);
+        let login = &mut self.login;
+        let verdict = login.service.verify_password(user, password, login.queue);
+        login.wait_for(verdict).await
     }
 
-    /// Returns the user `name`, and notes the name.
-    fn find_user(&mut self, name: &str) -> Option<User> {
-        if check_user_name(name).is_ok() {
-            self.name = name.to_owned();
+    async fn by_token(&mut self) -> Result<Verified, Failure> {
+        let message = self.receive(MAX_TOKEN_BYTES).await?;
+        let Bearer { token, acts_as } = Bearer::parse(&message)?;
+        let login = &mut self.login;
+        let verdict = login.service.verify_token(token, acts_as, login.queue);
+        login.wait_for(verdict).await
+    }
+
+    async fn refuse(&mut self, mechanism: Mechanism, why: &str) -> Result<(), End> {
+        if mechanism == Mechanism::Bearer {
+            self.send(BEARER_REFUSAL.to_owned(), None).await?;
+            self.receive(MAX_LOGIN_BYTES).await?;
         }
-        self.service
-            .with_policy(|policy| policy.user(name).cloned())
-    }
-
-    /// Returns the user's verifier, or else a stand-in, after the same work.
-    fn verifier_of(&self, user: Option<&User>, name: &str, hash: ScramHash) -> Verifier {
-        let unknown = self
-            .service
-            .with_policy(|policy| scram::stand_in(hash, name, policy.salt_key()));
-        user.and_then(|it| it.verifier(hash))
-            .unwrap_or(&unknown)
-            .clone()
+        let Some(head) = self.wrapper else {
+            return Ok(());
+        };
+        let refusal = SaslAuthenticateResponse::default()
+            .with_error_code(SaslAuthenticationFailed.code())
+            .with_error_message(Some(StrBytes::from_string(why.to_owned())));
+        self.login.writer.write_login(head, Box::new(refusal)).await
     }
 
     /// Returns the client's next message of its mechanism.
-    async fn receive(&mut self) -> Result<Bytes, End> {
+    async fn receive(&mut self, max_bytes: usize) -> Result<Bytes, End> {
         if self.wrapper.is_none() {
-            return self.reader.read_login().await;
+            return self.login.reader.read_login(max_bytes).await;
         }
-        let (head, Request::SaslAuthenticate(request)) = self.request().await? else {
+        let (head, Request::SaslAuthenticate(request)) = self.login.request(max_bytes).await?
+        else {
             return Err(no_login());
         };
         self.wrapper = Some(head);
         Ok(request.auth_bytes)
     }
 
-    async fn send(&mut self, message: String) -> Result<(), End> {
+    /// Older clients cannot be told a lifetime. Their connection ends with it all the same.
+    async fn send(&mut self, message: String, lifetime_ms: Option<u64>) -> Result<(), End> {
+        let writer = self.login.writer;
         let Some(head) = self.wrapper else {
-            return self.writer.write_bare(message.as_bytes()).await;
+            return writer.write_bare(message.as_bytes()).await;
         };
+        let lifetime_ms = lifetime_ms.filter(|_| head.version > 0).unwrap_or(0);
         let response = SaslAuthenticateResponse::default()
             .with_error_message(None)
+            .with_session_lifetime_ms(lifetime_ms as i64)
             .with_auth_bytes(message.into());
-        self.writer.write_login(head, Box::new(response)).await
+        writer.write_login(head, Box::new(response)).await
     }
-
-    async fn request(&mut self) -> Result<(Head, Request), End> {
-        let request = Guarded::check(self.reader.read_login().await?)?;
-        Ok((request.head(), request.decode()?.1))
-    }
-}
-
-async fn turn_to_hash(queue: &Queue) -> SemaphorePermit<'static> {
-    let _first = queue.lock().await;
-    let turn = HASHING.acquire().await;
-    turn.expect("nobody closes the semaphore")
 }
 
 fn no_login() -> End {
-    let remedy = "give it a certificate, or a password and security.protocol=SASL_SSL";
+    let remedy = "give it a certificate, or a password or token and security.protocol=SASL_SSL";
     End::cut("login", format!("the client has not logged in; {remedy}"))
-}
-
-#[cfg(test)]
-#[tokio::test]
-async fn another_address_does_not_wait_behind_a_flood_of_passwords() {
-    let slots = &seamlog_transport::handshake_slots::HandshakeSlots::new(8);
-    let order = &parking_lot::Mutex::new(Vec::new());
-    let logins = [1_u8, 1, 1, 1, 1, 2].map(|host| async move {
-        let slot = slots.enter(std::net::IpAddr::from([10, 0, 0, host]));
-        let _turn = turn_to_hash(&slot.queue).await;
-        order.lock().push(host);
-        tokio::task::yield_now().await;
-    });
-    futures::future::join_all(logins).await;
-    assert_eq!(*order.lock(), [1, 1, 2, 1, 1, 1]);
 }

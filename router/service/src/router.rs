@@ -17,6 +17,7 @@ use crate::read::state::Reads;
 use crate::ready::ReadyCheck;
 use crate::session::service::Service;
 use crate::status;
+use crate::tenants::issuer::Issuer;
 use crate::tenants::state::Tenants;
 use crate::tenants::{access_report, policy_age};
 use crate::transactions::TxnCoordinator;
@@ -44,6 +45,8 @@ pub struct Setup {
     pub limits: RouterLimits,
     /// `None` if this router has no Kafka listener.
     pub registration: Option<RouterRegistration>,
+    /// `None` if this router takes no tokens.
+    pub issuer: Option<Issuer>,
     /// Dials segd nodes for appends and queries.
     pub dialer: Dialer,
     /// Dials segd nodes for live tails.
@@ -79,7 +82,7 @@ impl Router {
             setup.runtimes,
             registry,
         ));
-        let tenants = Arc::new(Tenants::new(process.clone(), registry));
+        let tenants = Arc::new(Tenants::new(process.clone(), setup.issuer, registry));
         let identity = setup.dialer.cluster.clone();
         let list = |own| {
             let zone = process.zone.clone();
@@ -138,8 +141,8 @@ impl Router {
         router
     }
 
-    /// Adds the tasks that apply `updates`, ping dead nodes, write the audit, close idle ranges and
-    /// end the transactions that nobody else ends.
+    /// Adds the tasks that apply `updates`, fetch the keys of tokens, ping dead nodes, write the
+    /// audit, close idle ranges and end the transactions that nobody else ends.
     pub fn start(&self, updates: BoxStream<'static, MetaUpdate>, tasks: &mut JoinSet<()>) {
         let Service {
             tenants,
@@ -147,6 +150,11 @@ impl Router {
             ranges,
             ..
         } = self.service();
+        if let Some(issuer) = tenants.issuer.clone() {
+            let tenants = tenants.clone();
+            let recheck = move || tenants.access.announce();
+            tasks.spawn(seamlog_work::task(issuer.run(cluster.clone(), recheck)));
+        }
         tasks.spawn(seamlog_work::task(away::run(cluster.clone())));
         tasks.spawn(seamlog_work::task(apply_updates(
             tenants.clone(),

@@ -6,23 +6,25 @@
 mod admin;
 mod finish;
 mod intake;
+mod login;
 mod peers;
 mod produce;
 mod tail;
 mod throttled;
 mod unread;
 
+pub use login::Logins;
 pub use peers::dial_peers;
 
 use bytes::Bytes;
 use finish::finish;
 use futures::FutureExt;
 use intake::{CONNECTION_BYTES, Intake, STREAM_BYTES};
-use router_service::{Coordinators, Paid, RangeName, Service, Session};
+use router_service::{Coordinators, LoginFailure, LoginMethod, Paid, RangeName, Session};
 use seamlog_grpc::MAX_REQUEST_BYTES;
 use seamlog_transport::net::IS_SIMULATED;
 use seamlog_transport::quic::{
-    self, Acceptor, Connection, Greeter, QuicConfig, RecvStream, SendStream, code,
+    self, Accepted, Acceptor, Connection, Greeter, QuicConfig, RecvStream, SendStream, code,
 };
 use seamlog_transport::stream::{FrameReader, FrameWriter};
 use seamlog_wire::codec::CLIENT_TOO_OLD;
@@ -38,50 +40,77 @@ use std::time::Duration;
 /// An estimate of the memory of a refused stream, until its client acknowledges the refusal.
 const REFUSAL_BYTES: usize = 512;
 
-/// Serves each client connection in a task of its own. Closes the connections of other roles and
-/// of other clusters. `config` has the endpoint's settings. Other routers connect
-/// here too, for their heartbeats.
-pub async fn accept_loop(
-    mut acceptor: Acceptor,
-    greeter: Greeter,
-    service: Service,
-    coordinators: Coordinators,
-    config: QuicConfig,
-) {
-    while let Some(accepted) = acceptor.accept().await {
+/// What the connections of the listener share.
+pub struct NativeListener {
+    pub greeter: Greeter,
+    pub logins: Logins,
+    pub coordinators: Coordinators,
+    /// The endpoint's settings.
+    pub config: QuicConfig,
+}
+
+impl NativeListener {
+    /// Serves each client connection in a task of its own. Closes the connections of other roles
+    /// and of other clusters. Other routers connect here too, for their heartbeats.
+    pub async fn accept_all(self, mut acceptor: Acceptor) {
+        let listener = Arc::new(self);
+        let mut strangers = acceptor.take_logins();
+        loop {
+            tokio::select! {
+                biased;
+                accepted = acceptor.accept() => match accepted {
+                    Some(accepted) => listener.clone().admit(accepted),
+                    None => return,
+                },
+                Some(connection) = strangers.recv() => {
+                    seamlog_work::spawn(listener.clone().log_in(connection));
+                }
+            }
+        }
+    }
+
+    fn admit(self: Arc<Self>, accepted: Accepted) {
         let connection = accepted.connection;
+        let service = &self.logins.service;
         if let Some(list) = service.admit_peer(&accepted.principal) {
-            let greeter = greeter.clone();
+            quic::open_up(&connection, &self.config);
             seamlog_work::spawn(async move {
                 let heartbeats = peers::serve(&list, &connection);
-                greeter.serve_service(&connection, heartbeats).await;
+                self.greeter.serve_service(&connection, heartbeats).await;
             });
-            continue;
+            return;
         }
-        let session = match service.admit(accepted.principal, connection.remote_address()) {
-            Ok(session) => session,
-            Err(denied) => {
-                quic::close(&connection, code::NOT_AUTHORIZED, &denied.to_string());
-                continue;
-            }
+        let admitted = if self.logins.methods.contains(&LoginMethod::Certificate) {
+            service.admit(accepted.principal, connection.remote_address())
+        } else {
+            let why = "this router's `logins` take no certificate; log in";
+            Err(LoginFailure::refused(why))
         };
-        let greeter = greeter.clone();
-        let config = config.clone();
-        let coordinators = coordinators.clone();
-        seamlog_work::spawn(async move {
-            serve_connection(&session, &coordinators, &connection, &greeter, &config).await
-        });
+        match admitted {
+            Ok(session) => {
+                seamlog_work::spawn(
+                    async move { serve_connection(&self, &session, &connection).await },
+                );
+            }
+            Err(LoginFailure::Refused(why)) => quic::close(&connection, code::NOT_AUTHORIZED, &why),
+            Err(LoginFailure::Unavailable(why)) => quic::close(&connection, code::SHUTDOWN, why),
+        }
+    }
+
+    async fn log_in(self: Arc<Self>, connection: Connection) {
+        if let Some(session) = self.logins.open(&connection).await {
+            Box::pin(serve_connection(&self, &session, &connection)).await;
+        }
     }
 }
 
 /// Serves a client until its connection ends. Closes it if its principal is out of memory.
 async fn serve_connection(
+    listener: &Arc<NativeListener>,
     session: &Session,
-    coordinators: &Coordinators,
     connection: &Connection,
-    greeter: &Greeter,
-    config: &QuicConfig,
 ) {
+    let config = &listener.config;
     let _held = match session.keep_connection(CONNECTION_BYTES) {
         Ok(held) => held,
         Err(error) => {
@@ -89,6 +118,7 @@ async fn serve_connection(
             return quic::close(connection, code::OVERLOADED, &error.detail);
         }
     };
+    quic::open_up(connection, config);
     let mut streams = quic::IncomingStreams::new(connection.clone(), config.max_bidi_streams);
     let intake = &Arc::<Intake>::default();
     let serve_streams = |client: Levels| async move {
@@ -103,11 +133,14 @@ async fn serve_connection(
                 Ok(held) => {
                     let serving = session.clone();
                     let intake = intake.clone();
-                    let coordinators = coordinators.clone();
+                    let origin = Origin {
+                        listener: listener.clone(),
+                        connection: connection.clone(),
+                        levels: client,
+                    };
                     session.tasks().spawn(seamlog_work::task(async move {
                         let received = send.stopped();
-                        serve_stream(&serving, &coordinators, paid, &intake, client, send, recv)
-                            .await;
+                        serve_stream(&serving, &origin, paid, &intake, send, recv).await;
                         // QUIC keeps the stream until the client acknowledges all of it.
                         if !IS_SIMULATED {
                             let _ = serving.stop().run_until_cancelled(received).await;
@@ -137,21 +170,32 @@ async fn serve_connection(
         // This code sends the client to another router.
         why = session.until_closed() => quic::close(connection, code::SHUTDOWN, &why.detail),
         why = session.until_sent_away() => quic::close(connection, code::SHUTDOWN, why),
+        () = session.until_expired() => {
+            quic::close(connection, code::SHUTDOWN, &session.end_expired());
+        }
         () = unread::watch(session, connection, intake, config.connection_window_bytes) => {}
-        () = greeter.serve_client(connection, serve_streams) => {}
+        () = listener.greeter.serve_client(connection, serve_streams) => {}
     }
+}
+
+/// Where a stream comes from.
+struct Origin {
+    listener: Arc<NativeListener>,
+    connection: Connection,
+    /// What the client has said in its greeting.
+    levels: Levels,
 }
 
 /// Serves one stream to its end. Returns `None` where the client needs no last message from here.
 async fn serve_stream(
     session: &Session,
-    coordinators: &Coordinators,
+    origin: &Origin,
     paid: Paid,
     intake: &Intake,
-    client: Levels,
     send: SendStream,
     recv: RecvStream,
 ) -> Option<()> {
+    let coordinators = &origin.listener.coordinators;
     let mut reader = FrameReader::new(recv);
     let mut writer = FrameWriter::new(send);
     let mut payload = Bytes::new();
@@ -159,7 +203,11 @@ async fn serve_stream(
     let first = intake.read(session, &mut reader, MAX_REQUEST_BYTES as usize);
     let first = first.await.transpose()?.map(|(frame, _)| {
         // A stream may live long, so it keeps no payload that it does not need.
-        if let ToRouter::Admin { .. } | ToRouter::Group | ToRouter::Transaction = frame.msg {
+        if let ToRouter::Admin { .. }
+        | ToRouter::Group
+        | ToRouter::Transaction
+        | ToRouter::Login { .. } = frame.msg
+        {
             payload = frame.payload;
         }
         form = frame.form;
@@ -243,7 +291,7 @@ async fn serve_stream(
         Ok(ToRouter::Admin { timeout_ms }) => match admin::decode(session, payload).await {
             Ok((request, _held)) => {
                 let limit = Duration::from_millis(timeout_ms);
-                let call = session.admin_knowing(client.known, request, limit);
+                let call = session.admin_knowing(origin.levels.known, request, limit);
                 Err(admin::serve(call, form, &mut writer).await?)
             }
             Err(error) => Err(error),
@@ -270,6 +318,11 @@ async fn serve_stream(
             let call = session.metad_status(Duration::from_millis(timeout_ms));
             Err(admin::serve(call, form, &mut writer).await?)
         }
+        Ok(ToRouter::Login { user }) => {
+            let logins = &origin.listener.logins;
+            Box::pin(logins.renew(session, &origin.connection, user.as_deref(), payload)).await
+        }
+        Ok(ToRouter::WhoAmI) => Ok(login::logged_in(session)),
         Ok(ToRouter::Append { .. }) => {
             let detail = "a produce stream begins with ProduceOpen, not with an append";
             session.count_violation("order", &detail);

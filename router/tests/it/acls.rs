@@ -112,7 +112,9 @@ fn operation_of(request: &ToRouter) -> &'static str {
         | ToRouter::FindTime { .. }
         | ToRouter::HeadGauges { .. }
         | ToRouter::AckLatency { .. } => "describe",
-        ToRouter::Loads => unreachable!("it needs no ACL"),
+        ToRouter::Loads | ToRouter::Login { .. } | ToRouter::WhoAmI => {
+            unreachable!("it needs no ACL")
+        }
         ToRouter::Group | ToRouter::Transaction => unreachable!("its payload names the operation"),
         ToRouter::Admin { .. } | ToRouter::MetadStatus { .. } => unreachable!("metad decides"),
     }

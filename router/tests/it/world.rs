@@ -74,7 +74,11 @@ impl World {
                 auto_create: false,
                 replicas: 1,
                 tls: None,
+                logins: None,
+                listeners: Default::default(),
             }),
+            logins: vec![router::LoginMethod::Certificate],
+            oidc: None,
         };
         tune(&mut config);
         let (updates, watch) = mpsc::unbounded_channel();

@@ -30,11 +30,11 @@ pub fn settings(global: &Global) -> Result<ClientConfig> {
     })
 }
 
-/// Loads the settings and the certificates and creates a client, which connects on first use.
+/// Like [`settings`], with the effect of `--wait`.
 ///
 /// If the config names a local cluster in another network namespace, this function restarts the
 /// whole command in that namespace.
-pub fn open(global: &Global) -> Result<Client> {
+pub fn prepare(global: &Global) -> Result<ClientConfig> {
     let mut config = settings(global)?;
     dev::enter_network(&config)?;
     if let Some(wait) = global.wait {
@@ -42,6 +42,12 @@ pub fn open(global: &Global) -> Result<Client> {
             .request_timeout_ms
             .max(REQUEST_MAX.min(wait).as_millis() as u64);
     }
+    Ok(config)
+}
+
+/// Loads the settings and the certificates and creates a client, which connects on first use.
+pub fn open(global: &Global) -> Result<Client> {
+    let config = prepare(global)?;
     activity::set("waiting for the cluster to answer");
     Ok(Client::new(config)?)
 }

@@ -60,9 +60,7 @@ impl Meta {
     }
 
     pub(super) fn change_policy(&mut self, changes: &[PolicyChange]) -> CommandResult {
-        self.policy()
-            .check_room(changes)
-            .map_err(Refusal::BadPolicy)?;
+        self.policy().admit(changes).map_err(Refusal::BadPolicy)?;
         let policy = Arc::make_mut(&mut self.policy.current);
         for change in changes {
             if policy.apply(change) {

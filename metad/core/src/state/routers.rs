@@ -4,8 +4,8 @@
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seamlog_wire::codec::LEVEL_OF_0_2;
-use seamlog_wire::routers::{RouterRegistration, RouterView};
+use seamlog_wire::codec::{LEVEL_OF_0_2, LEVEL_OF_0_4};
+use seamlog_wire::routers::{KafkaListener, RouterRegistration, RouterView};
 use serde::{Deserialize, Serialize};
 
 /// The most routers in the registry. Each connects to all others.
@@ -41,14 +41,17 @@ impl Meta {
     /// Refuses a registration below format level 3, or beyond the registry's bounds.
     pub(crate) fn check_router(&self, new: &RouterRegistration) -> Result<(), Refusal> {
         let fits = |text: &String| (1..=MAX_TEXT_BYTES).contains(&text.len());
+        let further = new.listeners.iter().flat_map(|it| [&it.name, &it.host]);
+        let mut texts = further.chain([&new.name, &new.addr, &new.kafka_host]);
         let is_full =
             self.routers().len() >= MAX_ROUTERS || self.routers.last_id >= i32::MAX as u32;
         let why = if self.format_level.number < LEVEL_OF_0_2 {
             "Kafka clients need format level 3; run `seam cluster finish-upgrade`"
-        } else if ![&new.name, &new.addr, &new.kafka_host]
-            .into_iter()
-            .all(fits)
-        {
+        } else if self.format_level.number < LEVEL_OF_0_4 && !new.listeners.is_empty() {
+            "further Kafka listeners need format level 5; run `seam cluster finish-upgrade`"
+        } else if new.listeners.len() > KafkaListener::MAX {
+            "it has too many Kafka listeners; correct its settings"
+        } else if !texts.all(fits) {
             "its name or an advertised address is empty or too long; correct its settings"
         } else if is_full && !self.has_router(&new.name) {
             "the registry is full; forget former routers with `seam routers remove`"
@@ -100,6 +103,7 @@ mod tests {
             addr: "host:7000".to_owned(),
             kafka_host: "host".to_owned(),
             kafka_port,
+            listeners: Vec::new(),
         }))
     }
 
@@ -126,6 +130,30 @@ mod tests {
         assert!(register(&mut meta, "a", 1).outcome.refusal().is_some());
         assert!(meta.all_items().is_empty());
         assert!(!String::from_utf8_lossy(&meta.snapshot()).contains("routers"));
+    }
+
+    #[test]
+    fn further_listeners_wait_for_level_5() {
+        let mut meta = upgraded();
+        let command = Command::RegisterRouter(RouterRegistration {
+            name: "a".to_owned(),
+            addr: "host:7000".to_owned(),
+            kafka_host: "host".to_owned(),
+            kafka_port: 1,
+            listeners: vec![KafkaListener {
+                name: "outside".to_owned(),
+                host: "far".to_owned(),
+                port: 2,
+            }],
+        });
+        assert!(meta.apply(&command).outcome.refusal().is_some());
+        let number = LEVEL_OF_0_4;
+        let release = "0.4.0".to_owned();
+        meta.apply(&Command::RaiseLevel(FormatLevel { number, release }));
+        meta.apply(&command);
+        let router = &meta.routers()[0];
+        assert_eq!(router.endpoint(Some("outside")), Some(("far", 2)));
+        assert_eq!(router.endpoint(Some("other")), None);
     }
 
     #[test]

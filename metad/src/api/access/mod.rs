@@ -100,6 +100,10 @@ impl Caller {
             }
             Err(status) => return Err(bad_request(engine, status.message())),
         };
+        let principal = match principal.certificate {
+            Some(_) => engine.lock().meta().policy().named(principal),
+            None => principal,
+        };
         Ok(Caller {
             is_admin: via.is_none() && engine.access.config.is_admin(&principal),
             principal,
@@ -191,7 +195,9 @@ impl Caller {
                 let what = "change ACLs, users or quotas before `seam access enforce`";
                 self.refuse_as_no_admin(engine, what, true)
             }
-            (Need::SetMode, _) => self.refuse_as_no_admin(engine, "set the mode", true),
+            (Need::SetMode, _) => {
+                self.refuse_as_no_admin(engine, "set the mode or the names of certificates", true)
+            }
         }
     }
 

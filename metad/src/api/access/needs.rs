@@ -121,7 +121,12 @@ fn needed_for_change(change: &AdminChange) -> Need<'_> {
 }
 
 fn needed_for_access(request: &AccessRequest) -> Need<'_> {
-    let sets_mode = |change: &PolicyChange| matches!(change, PolicyChange::SetMode(_));
+    let sets_mode = |change: &PolicyChange| {
+        matches!(
+            change,
+            PolicyChange::SetMode(_) | PolicyChange::SetCertificateNames(_)
+        )
+    };
     match request {
         AccessRequest::Change(changes) if changes.iter().any(sets_mode) => Need::SetMode,
         AccessRequest::Change(_) => Need::ChangePolicy,

@@ -7,6 +7,7 @@ use metad_core::Command;
 use metad_log::ProposeError;
 use seamlog_grpc::AdminMessage;
 use seamlog_wire::admin::request;
+use seamlog_wire::codec::LEVEL_OF_0_4;
 use seamlog_wire::policy::{
     AccessInfo, AccessRequest, AclFilter, InvalidPolicy, MAX_CHANGES, Mode, Policy, PolicyChange,
     PolicyChanged,
@@ -38,6 +39,7 @@ impl AdminService {
                     acls: policy.acl_count() as u64,
                     users: policy.users().len() as u64,
                     would_refuse: access.audit.would_refuse(),
+                    certificate_names: policy.certificate_names(),
                 })
             }
             AccessRequest::Version => {
@@ -83,17 +85,23 @@ impl AdminService {
         if changes.len() > MAX_CHANGES {
             return Err(invalid(InvalidPolicy::TooManyChanges));
         }
-        changes
-            .iter()
-            .try_for_each(PolicyChange::check)
-            .map_err(invalid)?;
+        let renames = |it: &PolicyChange| matches!(it, PolicyChange::SetCertificateNames(_));
+        if changes.iter().any(renames)
+            && self.lock_current().await?.meta().format_level().number < LEVEL_OF_0_4
+        {
+            let why = "the names of certificates need `seam cluster finish-upgrade` first";
+            return Err(bad_request(engine, why));
+        }
         let changed = {
             let policy = self.current_policy().await?;
+            let names = policy.certificate_names_after(&changes);
+            let checked = changes.iter().try_for_each(|it| it.check(names));
+            checked.map_err(invalid)?;
             if policy.mode() == Mode::Off {
                 let why = "ACLs, users and quotas need `seam cluster finish-upgrade` first";
                 return Err(bad_request(engine, why));
             }
-            policy.check_room(&changes).map_err(invalid)?;
+            policy.admit(&changes).map_err(invalid)?;
             changes.iter().filter(|it| !policy.holds(it)).count() as u32
         };
         if changed > 0 {
@@ -111,8 +119,8 @@ impl AdminService {
         let (version, registered) = {
             let guard = engine.lock();
             let meta = guard.meta();
-            // The state has refused the command if another one reached the policy's limits first.
-            meta.policy().check_room(&changes).map_err(invalid)?;
+            // The state has refused the command if another one has come between.
+            meta.policy().admit(&changes).map_err(invalid)?;
             let names = meta.routers().iter().map(|router| router.name.clone());
             (meta.policy_version(), Vec::from_iter(names))
         };

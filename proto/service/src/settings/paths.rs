@@ -4,11 +4,12 @@
 //! must stay as it is, or an upgraded service would not find its data.
 
 use super::Mistakes;
+use super::shape::ANY_KEY;
 use std::path::Path;
 use toml::{Table, Value};
 
 /// The keys of all services that hold a path.
-const KEYS: [&str; 12] = [
+const KEYS: [&str; 16] = [
     "data_dir",
     "tls.ca",
     "tls.cert",
@@ -21,6 +22,10 @@ const KEYS: [&str; 12] = [
     "etcd.password_file",
     "kafka.tls.cert",
     "kafka.tls.key",
+    "kafka.listeners.*.tls.cert",
+    "kafka.listeners.*.tls.key",
+    "oidc.ca_file",
+    "oidc.keys_file",
 ];
 
 /// Puts the folder of `file` before each relative path in `given`, which holds that file's keys.
@@ -47,7 +52,8 @@ pub(super) fn anchor(given: &mut Table, file: &Path, mistakes: &mut Mistakes) {
     if !is_anchored {
         return;
     }
-    for key in KEYS {
+    let keys = Vec::from_iter(KEYS.into_iter().flat_map(|key| expand(given, key)));
+    for key in &keys {
         if !mistakes.is_overridden(key)
             && let Some(Value::String(path)) = value_mut(given, key)
         {
@@ -58,6 +64,16 @@ pub(super) fn anchor(given: &mut Table, file: &Path, mistakes: &mut Mistakes) {
             }
         }
     }
+}
+
+/// Returns `key` with each name that `given` has in place of its [`ANY_KEY`].
+fn expand(given: &mut Table, key: &str) -> Vec<String> {
+    let Some((table, rest)) = key.split_once(&format!(".{ANY_KEY}.")) else {
+        return vec![key.to_owned()];
+    };
+    let named = value_mut(given, table).and_then(|it| it.as_table());
+    let names = named.into_iter().flat_map(Table::keys);
+    names.map(|name| format!("{table}.{name}.{rest}")).collect()
 }
 
 /// A CA that lies only beside the file shows that the paths start there.

@@ -12,6 +12,9 @@ const MAX_BAD_LINES: usize = 20;
 /// The start of serde's complaint about a key, which goes on to list the known ones.
 const UNKNOWN_KEY: &str = "unknown field";
 
+/// Among placeholders, this key stands for each name that the user chooses for a table.
+pub(super) const ANY_KEY: &str = "*";
+
 /// Returns serde's complaint, if any, about the placeholders with this table put into them.
 type Test<'a> = &'a dyn Fn(Table) -> Option<String>;
 
@@ -57,7 +60,7 @@ fn mend(
 ) {
     for (key, mut value) in std::mem::take(given) {
         let path = format!("{at}{key}");
-        let model = placeholders.get(&key);
+        let model = placeholders.get(&key).or(placeholders.get(ANY_KEY));
         let with = |value: Value| {
             let mut table = placeholders.clone();
             table.insert(key.clone(), value);

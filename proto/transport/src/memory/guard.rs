@@ -31,3 +31,7 @@ pub(super) fn accepted(_: Connection, _: Lease) {}
 pub(super) fn is_renewal(_: &Connection) -> bool {
     false
 }
+
+pub(super) fn wants_login(_: &Connection) -> bool {
+    false
+}

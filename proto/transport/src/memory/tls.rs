@@ -23,6 +23,7 @@ impl TlsMaterial {
             names,
             role,
             user,
+            certificate: None,
         }))
     }
 
@@ -45,6 +46,15 @@ impl TlsMaterial {
 
     /// Changes nothing, because all simulated processes name their cluster in a greeting.
     pub fn with_greetings(&self) -> TlsMaterial {
+        self.clone()
+    }
+
+    /// Fails, because each simulated client has a principal.
+    pub fn taking_logins(&self) -> Result<TlsMaterial, TlsError> {
+        Err(rustls::Error::General("the simulator has no logins".to_owned()).into())
+    }
+
+    pub fn logging_in(&self) -> TlsMaterial {
         self.clone()
     }
 

@@ -8,6 +8,7 @@ use seamlog_grpc::AdminMessage;
 use seamlog_wire::access::{Principal, Role};
 use seamlog_wire::admin::AdminRequest;
 use seamlog_wire::codec;
+use seamlog_wire::policy::CertificateNames;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -15,6 +16,9 @@ use tonic::{Request, Status};
 
 /// The gRPC metadata key under which a router names its client.
 const CLIENT_KEY: &str = "seam-client-bin";
+/// The key of the client's principal by its certificate's subject. The first header has the one by
+/// its common name, so metad chooses by its own policy, which may be newer than the router's.
+const SUBJECT_KEY: &str = "seam-subject-bin";
 
 /// The gRPC metadata key under which an admin call names the newest format level that its sender
 /// knows. Release 0.1.0 names none.
@@ -79,8 +83,13 @@ impl MetaClient {
 
 fn name_client(headers: &mut MetadataMap, client: &Principal) {
     let names: Vec<&str> = client.names.iter().map(|name| &**name).collect();
-    let encoded = codec::encode(&(&*client.name, names, &*client.user));
+    let user = client.user_by(CertificateNames::CommonName);
+    let encoded = codec::encode(&(&*client.name, names, &**user));
     headers.insert_bin(CLIENT_KEY, MetadataValue::from_bytes(&encoded));
+    if let Some(users) = &client.certificate {
+        let subject = MetadataValue::from_bytes(users.by_subject.as_bytes());
+        headers.insert_bin(SUBJECT_KEY, subject);
+    }
 }
 
 /// Returns the client that a call's `headers` name, if any. The caller must check that the sender
@@ -95,17 +104,24 @@ pub fn client_named_in(headers: &MetadataMap) -> Result<Option<Principal>, Statu
     let decoded = decoded
         .ok()
         .filter(|(name, _, user)| !name.chars().chain(user.chars()).any(char::is_control));
-    let (name, names, user) = decoded.ok_or_else(|| {
-        Status::invalid_argument(format!(
-            "the header {CLIENT_KEY} is malformed; check the router"
-        ))
-    })?;
-    Ok(Some(Principal {
+    let malformed =
+        |key| Status::invalid_argument(format!("the header {key} is malformed; check the router"));
+    let (name, names, user) = decoded.ok_or_else(|| malformed(CLIENT_KEY))?;
+    let client = Principal {
         name: name.into(),
         names: names.into_iter().map(Arc::<str>::from).collect(),
         role: Role::Client,
         user: user.into(),
-    }))
+        certificate: None,
+    };
+    let Some(subject) = headers.get_bin(SUBJECT_KEY) else {
+        return Ok(Some(client));
+    };
+    let subject = subject.to_bytes().ok();
+    let subject = subject.as_deref().and_then(|it| str::from_utf8(it).ok());
+    let subject = subject.filter(|it| !it.contains(char::is_control));
+    let subject = subject.ok_or_else(|| malformed(SUBJECT_KEY))?;
+    Ok(Some(client.with_subject(subject)))
 }
 
 #[cfg(test)]
@@ -119,12 +135,20 @@ mod tests {
             names: [name, "db.example.com"].map(Arc::<str>::from).into(),
             role,
             user: "User:billing".into(),
+            certificate: None,
         };
         let mut headers = MetadataMap::new();
         assert_eq!(client_named_in(&headers).unwrap(), None);
         name_client(&mut headers, &principal("billing", Role::Metad));
         let named = client_named_in(&headers).unwrap();
         assert_eq!(named, Some(principal("billing", Role::Client)));
+        let guest = Principal::client("a").with_subject("User:CN=a,OU=guests");
+        let by_subject = Principal {
+            user: "User:CN=a,OU=guests".into(),
+            ..guest.clone()
+        };
+        name_client(&mut headers, &by_subject);
+        assert_eq!(client_named_in(&headers).unwrap(), Some(guest));
         name_client(&mut headers, &principal("two\nlines", Role::Client));
         assert!(client_named_in(&headers).is_err());
         headers.insert_bin(CLIENT_KEY, MetadataValue::from_bytes(b"junk"));

@@ -1,4 +1,5 @@
-//! Accepts QUIC connections. Handshakes run concurrently, and only verified peers come out.
+//! Accepts QUIC connections. Handshakes run concurrently. Only verified peers come out, and, apart
+//! from them, the dialers that want to log in.
 
 use super::waiting::{MAX_WAITING, WaitingDials};
 use super::{code, guard, peer_principal};
@@ -36,10 +37,18 @@ pub struct Accepted {
     pub principal: Principal,
 }
 
+/// Where finished handshakes go.
+#[derive(Clone)]
+struct Outlets {
+    verified: mpsc::Sender<Accepted>,
+    logins: mpsc::Sender<Connection>,
+}
+
 /// Accepts connections on an endpoint until dropped. The endpoint and its connections outlive it.
 #[derive(Debug)]
 pub struct Acceptor {
     accepted: mpsc::Receiver<Accepted>,
+    logins: Option<mpsc::Receiver<Connection>>,
     failures: Arc<HandshakeFailures>,
     task: JoinHandle<()>,
 }
@@ -59,17 +68,19 @@ impl Acceptor {
     }
 
     fn start(endpoint: Endpoint, tls: Option<TlsMaterial>, timeout: Duration) -> Acceptor {
-        let (sender, accepted) = mpsc::channel(BACKLOG);
+        let (verified, accepted) = mpsc::channel(BACKLOG);
+        let (logins, strangers) = mpsc::channel(BACKLOG);
         let failures = Arc::new(HandshakeFailures::default());
         let task = seamlog_work::spawn(accept_loop(
             endpoint,
             tls,
-            sender,
+            Outlets { verified, logins },
             failures.clone(),
             timeout,
         ));
         Acceptor {
             accepted,
+            logins: Some(strangers),
             failures,
             task,
         }
@@ -78,6 +89,12 @@ impl Acceptor {
     /// Returns the next verified connection, or `None` once the endpoint is closed. Cancel safe.
     pub async fn accept(&mut self) -> Option<Accepted> {
         self.accepted.recv().await
+    }
+
+    /// Returns the connections whose dialers want to log in, if the endpoint takes logins. Nothing
+    /// is known about these dialers. Call it once.
+    pub fn take_logins(&mut self) -> mpsc::Receiver<Connection> {
+        self.logins.take().expect("the caller asks only once")
     }
 
     /// Returns this listener's counter of failed handshakes.
@@ -95,7 +112,7 @@ impl Drop for Acceptor {
 async fn accept_loop(
     endpoint: Endpoint,
     tls: Option<TlsMaterial>,
-    sender: mpsc::Sender<Accepted>,
+    outlets: Outlets,
     failures: Arc<HandshakeFailures>,
     handshake_timeout: Duration,
 ) {
@@ -126,7 +143,7 @@ async fn accept_loop(
         }
         let slot = slots.enter(peer);
         let failures = Arc::clone(&failures);
-        let opening = handshake(incoming, tls.clone(), sender.clone());
+        let opening = handshake(incoming, tls.clone(), outlets.clone());
         let failed = Arc::clone(&failed);
         let finished = Arc::clone(&finished);
         seamlog_work::spawn(async move {
@@ -182,11 +199,11 @@ fn is_abandoned(error: &ConnectionError) -> bool {
     matches!(error, ConnectionError::ConnectionClosed(close) if close.error_code == dropped)
 }
 
-/// Sends the connection to `sender` once its peer is verified, unless it is a renewal.
+/// Sends the connection to its outlet once the handshake is done, unless it is a renewal.
 async fn handshake(
     incoming: Incoming,
     tls: Option<TlsMaterial>,
-    sender: mpsc::Sender<Accepted>,
+    outlets: Outlets,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let connection = incoming.await?;
     let refuse = |why: &Distrust| super::close(&connection, code::NOT_AUTHORIZED, &why.to_string());
@@ -194,20 +211,23 @@ async fn handshake(
         Some(tls) => guard::admit(&connection, tls).await.inspect_err(refuse)?,
         None => None,
     };
-    let principal = match &lease {
-        Some(lease) => lease.principal(),
-        None if guard::is_renewal(&connection) => return Ok(()),
-        None => peer_principal(&connection)
-            .map_err(Distrust::from)
-            .inspect_err(refuse)?,
+    let is_taken = if guard::wants_login(&connection) {
+        outlets.logins.send(connection.clone()).await.is_ok()
+    } else {
+        let principal = match &lease {
+            Some(lease) => lease.principal(),
+            None if guard::is_renewal(&connection) => return Ok(()),
+            None => peer_principal(&connection)
+                .map_err(Distrust::from)
+                .inspect_err(refuse)?,
+        };
+        let accepted = Accepted {
+            connection: connection.clone(),
+            principal,
+        };
+        outlets.verified.send(accepted).await.is_ok()
     };
-    let accepted = Accepted {
-        connection: connection.clone(),
-        principal,
-    };
-    if sender.send(accepted).await.is_ok()
-        && let Some(lease) = lease
-    {
+    if is_taken && let Some(lease) = lease {
         guard::accepted(connection, lease);
     }
     Ok(())

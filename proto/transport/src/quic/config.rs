@@ -2,7 +2,6 @@
 
 use quinn::{EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
 
@@ -142,7 +141,7 @@ impl QuicConfig {
     }
 
     /// Validates the settings and converts them to quinn's settings for a connection.
-    pub(super) fn transport(&self) -> Result<Arc<TransportConfig>, QuicConfigError> {
+    pub(super) fn transport(&self) -> Result<TransportConfig, QuicConfigError> {
         self.validate()?;
         let var =
             |name, value| VarInt::from_u64(value).map_err(|_| QuicConfigError::TooLarge(name));
@@ -170,7 +169,7 @@ impl QuicConfig {
         });
         transport.mtu_discovery_config(discovery);
         super::acks::configure(&mut transport);
-        Ok(Arc::new(transport))
+        Ok(transport)
     }
 
     /// Returns quinn's settings for an endpoint that can receive packets of `max_mtu` bytes, and of

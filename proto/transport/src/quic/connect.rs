@@ -137,9 +137,9 @@ pub async fn connect_in(
 /// A load balancer sends all packets from one UDP port to one server, even if that has died. This
 /// function therefore dials from a new socket, and from further ones while the first dial waits.
 /// The first connection wins. It fails when the first dial fails. It also returns the levels in the
-/// router's greeting.
+/// router's greeting. A dialer that logs in gives no `cluster`, and calls [`greet_at`] afterwards.
 pub async fn connect_from_new_sockets(
-    cluster: &KnownCluster,
+    cluster: Option<&KnownCluster>,
     tls: &TlsMaterial,
     config: &QuicConfig,
     addr: &str,
@@ -153,7 +153,7 @@ pub async fn connect_from_new_sockets(
         let endpoint = client_endpoint(tls, config)?;
         let trust = Some((tls, Role::Router));
         let (connection, guard, levels) =
-            dial(Some(cluster), trust, &endpoint, addr, server_name, timeout).await?;
+            dial(cluster, trust, &endpoint, addr, server_name, timeout).await?;
         let guard = guard.expect("a dial for a role has a guard");
         Ok::<_, ConnectError>((connection, guard, levels))
     };
@@ -227,15 +227,8 @@ fn dial<'a>(
             let Some(cluster) = cluster else {
                 return Ok((connection, guard, Levels::UNNAMED));
             };
-            let greeted = greet(&connection, cluster).await;
-            match greeted {
-                Ok(levels) => Ok((connection, guard, levels)),
-                Err(GreetingError::Stream(StreamError::Connection(source))) => Err(failed(source)),
-                Err(source) => Err(ConnectError::Greeting {
-                    addr: addr.to_owned(),
-                    source,
-                }),
-            }
+            let levels = greet_at(&connection, cluster, addr, server_name).await?;
+            Ok((connection, guard, levels))
         };
         // A name may be missing while its host moves, so a later look-up may fail.
         let look_up =
@@ -250,11 +243,37 @@ fn dial<'a>(
     })
 }
 
+/// Greets the listener that was dialed at `addr` as `server_name`, and returns its levels.
+pub async fn greet_at(
+    connection: &Connection,
+    cluster: &KnownCluster,
+    addr: &str,
+    server_name: &str,
+) -> Result<Levels, ConnectError> {
+    let greeted = greet(connection, cluster).await;
+    greeted.map_err(|why| match why {
+        GreetingError::Stream(StreamError::Connection(source)) => ConnectError::Handshake {
+            addr: addr.to_owned(),
+            server_name: server_name.to_owned(),
+            source,
+        },
+        source => ConnectError::Greeting {
+            addr: addr.to_owned(),
+            source,
+        },
+    })
+}
+
 fn hint(error: &ConnectionError) -> &'static str {
+    let no_protocol =
+        quinn::TransportErrorCode::crypto(AlertDescription::NoApplicationProtocol.into());
     let revoked = quinn::TransportErrorCode::crypto(AlertDescription::CertificateRevoked.into());
     match error {
         ConnectionError::ConnectionClosed(close) if close.error_code == revoked => {
             "our certificate is revoked: ask an admin for a new one"
+        }
+        ConnectionError::ConnectionClosed(close) if close.error_code == no_protocol => {
+            "the router admits only certificates: add \"password\" or \"token\" to its `logins`"
         }
         ConnectionError::TransportError(error) if error.code == revoked => {
             "the server's certificate is revoked: give that server a new one"

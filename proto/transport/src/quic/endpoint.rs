@@ -18,6 +18,9 @@ const MAX_INCOMING: usize = 1024;
 /// The most bytes of further packets that the endpoint keeps for all waiting handshakes.
 const INCOMING_BYTES: u64 = 4 << 20;
 
+/// What a dialer may send until the router knows who it is. A token fits.
+const STRANGER_WINDOW_BYTES: u32 = 40 << 10;
+
 /// Why an endpoint could not be created.
 #[derive(Debug, Error)]
 pub enum EndpointError {
@@ -33,6 +36,8 @@ pub enum EndpointError {
 
 /// Creates an endpoint that accepts and dials. Port 0 picks a free port. It resets the connections
 /// of an earlier process with the same private key. Must be called inside a tokio runtime.
+///
+/// If `tls` takes logins, each dialer has one stream and a small window until [`super::open_up`].
 pub fn endpoint(
     addr: SocketAddr,
     tls: &TlsMaterial,
@@ -40,7 +45,13 @@ pub fn endpoint(
 ) -> Result<Endpoint, EndpointError> {
     let crypto = QuicServerConfig::try_from(tls.quic_server())?;
     let mut server = ServerConfig::with_crypto(Arc::new(crypto));
-    server.transport_config(config.transport()?);
+    let mut transport = config.transport()?;
+    if tls.takes_logins() {
+        transport
+            .receive_window(STRANGER_WINDOW_BYTES.into())
+            .max_concurrent_bidi_streams(1_u32.into());
+    }
+    server.transport_config(Arc::new(transport));
     server.max_incoming(MAX_INCOMING);
     server.incoming_buffer_size_total(INCOMING_BYTES);
     bind(addr, Some(server), tls, config)
@@ -60,7 +71,7 @@ fn bind(
     config: &QuicConfig,
 ) -> Result<Endpoint, EndpointError> {
     let mut client = ClientConfig::new(Arc::new(QuicClientConfig::try_from(tls.quic_client())?));
-    client.transport_config(config.transport()?);
+    client.transport_config(Arc::new(config.transport()?));
     let mut settings = config.endpoint()?;
     if server.is_some() {
         // These keys survive a restart. The new process thus recognizes the old one's connections

@@ -44,6 +44,7 @@ fn both_greet(_: &Connection) -> bool {
 #[cfg(not(feature = "sim"))]
 fn both_greet(connection: &Connection) -> bool {
     super::guard::speaks(connection, crate::tls::ALPN_QUIC_GREETING)
+        || super::guard::wants_login(connection)
 }
 
 async fn send(connection: &Connection, cluster: &KnownCluster) -> Result<(), StreamError> {

@@ -4,7 +4,7 @@
 use super::{Connection, Endpoint, close, code};
 use crate::Role;
 use crate::tls::lease::{Chain, LEASE_LABEL, LeaseId, Redial, ask_renewal};
-use crate::tls::{ALPN_RENEWAL, Distrust, Lease, Side, TlsMaterial};
+use crate::tls::{ALPN_QUIC_LOGIN, ALPN_RENEWAL, Distrust, Lease, Side, TlsMaterial};
 use futures::FutureExt;
 use quinn::crypto::rustls::{HandshakeData, QuicClientConfig};
 use std::io;
@@ -56,17 +56,25 @@ async fn renew(
     let config = quinn::ClientConfig::new(Arc::new(crypto));
     let started = endpoint.connect_with(config, addr, role.as_str());
     let second = started.map_err(io::Error::other)?.await?;
-    let (send, recv) = second.open_bi().await?;
-    ask_renewal(tokio::io::join(recv, send), id).await?;
+    // The listener has no lease of a dialer without a certificate.
+    if !tls.chain().is_empty() {
+        let (send, recv) = second.open_bi().await?;
+        ask_renewal(tokio::io::join(recv, send), id).await?;
+    }
     Ok(peer_chain(&second))
 }
 
 /// Returns the lease of an accepted connection. Serves a renewal itself, and returns `None` then.
+/// A dialer that wants to log in and shows no certificate has no lease either.
 pub(super) async fn admit(
     connection: &Connection,
     tls: &TlsMaterial,
 ) -> Result<Option<Lease>, Distrust> {
-    let lease = Lease::new(tls, Side::Dialer, peer_chain(connection))?;
+    let chain = peer_chain(connection);
+    if chain.is_empty() && (wants_login(connection) || is_renewal(connection)) {
+        return Ok(None);
+    }
+    let lease = Lease::new(tls, Side::Dialer, chain)?;
     if !is_renewal(connection) {
         return Ok(Some(lease.renewable(lease_id(connection))));
     }
@@ -106,6 +114,10 @@ pub(super) fn peer_chain(connection: &Connection) -> Chain {
 
 pub(super) fn is_renewal(connection: &Connection) -> bool {
     speaks(connection, ALPN_RENEWAL)
+}
+
+pub(super) fn wants_login(connection: &Connection) -> bool {
+    speaks(connection, ALPN_QUIC_LOGIN)
 }
 
 pub(super) fn speaks(connection: &Connection, protocol: &[u8]) -> bool {

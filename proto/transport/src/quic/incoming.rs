@@ -4,8 +4,19 @@
 //! cost each connection megabytes.
 
 use super::config::FIRST_STREAMS;
-use super::{Connection, RecvStream, SendStream};
+use super::{Connection, QuicConfig, RecvStream, SendStream};
 use std::sync::Arc;
+
+/// Gives a dialer that has proved who it is the streams and the window of `config`.
+#[cfg_attr(feature = "sim", expect(unused_variables))]
+pub fn open_up(connection: &Connection, config: &QuicConfig) {
+    #[cfg(not(feature = "sim"))]
+    {
+        let window = quinn::VarInt::from_u64(config.connection_window_bytes);
+        connection.set_receive_window(window.expect("the endpoint has checked its settings"));
+        connection.set_max_concurrent_bi_streams(FIRST_STREAMS.min(config.max_bidi_streams).into());
+    }
+}
 
 /// The streams that the peer opens on one connection.
 pub struct IncomingStreams {

@@ -27,18 +27,21 @@ pub use crate::memory::{
 };
 pub use accept::{Accepted, Acceptor};
 pub use config::{QuicConfig, QuicConfigError};
-pub use connect::{ConnectError, Dialer, connect, connect_from_new_sockets, connect_in};
+pub use connect::{ConnectError, Dialer, connect, connect_from_new_sockets, connect_in, greet_at};
 #[cfg(not(feature = "sim"))]
 pub use endpoint::{EndpointError, client_endpoint, endpoint};
 pub use greeting::{Greeter, GreetingError};
 pub use guard::Guard;
-pub use incoming::IncomingStreams;
+pub use incoming::{IncomingStreams, open_up};
 #[cfg(not(feature = "sim"))]
 pub use quinn::{Connection, Endpoint, Incoming, RecvStream, SendStream};
 pub use silence::SilenceWatch;
 
 use crate::{IdentityError, Principal};
 use quinn::VarInt;
+
+/// The type of the constants in [`code`].
+pub type CloseCode = VarInt;
 
 /// The QUIC application error codes that say why a connection or a stream was closed.
 pub mod code {

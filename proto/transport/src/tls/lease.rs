@@ -65,7 +65,7 @@ impl Holder {
         let new = &newer.principal;
         let is_same = old.role == new.role
             && match old.role {
-                Role::Client => old.user == new.user,
+                Role::Client => (&old.user, &old.certificate) == (&new.user, &new.certificate),
                 Role::Metad | Role::Segd | Role::Router => cluster_names(old) == cluster_names(new),
             };
         if is_same {

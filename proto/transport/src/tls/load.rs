@@ -17,10 +17,15 @@ impl TlsPem {
     /// Returns the words by which errors name these texts, in place of paths.
     pub(super) fn labels(&self) -> TlsPaths {
         let label = |field: &str| PathBuf::from(format!("`{field}` in memory"));
+        let own = if self.has_certificate() {
+            TlsPaths::new(label("ca"), label("cert"), label("key"))
+        } else {
+            TlsPaths::ca_only(label("ca"))
+        };
         TlsPaths {
             crl: Some(label("crl")),
             client_ca: self.client_ca.as_ref().map(|_| label("client_ca")),
-            ..TlsPaths::new(label("ca"), label("cert"), label("key"))
+            ..own
         }
     }
 
@@ -33,10 +38,14 @@ impl TlsPem {
         };
         let crl = paths.crl_file();
         let has_crl = paths.crl.is_some() || crl.try_exists().unwrap_or(true);
+        let read_own = |path| {
+            let content = paths.has_certificate().then(|| read(path));
+            content.transpose().map(Option::unwrap_or_default)
+        };
         Ok(TlsPem {
             ca: read(&paths.ca)?,
-            cert: read(&paths.cert)?,
-            key: read(&paths.key)?,
+            cert: read_own(&paths.cert)?,
+            key: read_own(&paths.key)?,
             crl: has_crl.then_some(crl.as_path()).map(read).transpose()?,
             client_ca: paths.client_ca.as_deref().map(read).transpose()?,
         })
@@ -49,8 +58,8 @@ pub(super) struct Credentials {
     pub files: TlsPem,
     /// The name and role in this process's certificate.
     pub principal: Principal,
-    /// This process's certificate chain with its private key.
-    pub key: Arc<CertifiedKey>,
+    /// This process's certificate chain with its private key. `None` for a client that logs in.
+    pub key: Option<Arc<CertifiedKey>>,
     pub trust: Trust,
     /// When the first certificate of this process's chain expires, in seconds since 1970.
     expires_at: i64,
@@ -81,6 +90,16 @@ impl Credentials {
     ) -> Result<Credentials, TlsError> {
         let TlsPaths { cert, key, .. } = paths.clone();
         let trust = Trust::parse(paths, &files)?;
+        if !paths.has_certificate() && !is_foreign {
+            return Ok(Credentials {
+                files,
+                key: None,
+                principal: Principal::anonymous(),
+                trust,
+                expires_at: i64::MAX,
+                is_foreign,
+            });
+        }
         let chain = certificates(&cert, &files.cert)?;
         let mut expires_at = i64::MAX;
         for link in &chain {
@@ -120,7 +139,7 @@ impl Credentials {
         }
         Ok(Credentials {
             files,
-            key: Arc::new(pair),
+            key: Some(Arc::new(pair)),
             principal,
             trust,
             expires_at,
@@ -131,8 +150,9 @@ impl Credentials {
     /// Returns `self` if our own CA accepts our own certificate now, else `NotTrusted`. A service's
     /// certificate must be valid for both ends of a connection.
     pub fn trusted(self, paths: &TlsPaths) -> Result<Credentials, TlsError> {
-        let leaf = &self.key.cert[0];
-        let rest = &self.key.cert[1..];
+        let Some((leaf, rest)) = self.key.as_ref().and_then(|it| it.cert.split_first()) else {
+            return Ok(self);
+        };
         let now = UnixTime::now();
         let refused = |why| TlsError::NotTrusted(paths.cert.clone(), paths.ca.clone(), why);
         self.trust.admit(leaf, rest, now).map_err(refused)?;

@@ -30,6 +30,8 @@ use std::sync::Arc;
 pub const ALPN_QUIC: &[u8] = b"seamlog/1";
 /// Like [`ALPN_QUIC`], but both ends first name their cluster.
 pub const ALPN_QUIC_GREETING: &[u8] = b"seamlog/2";
+/// Like [`ALPN_QUIC_GREETING`], but the dialer logs in before it greets, and needs no certificate.
+pub const ALPN_QUIC_LOGIN: &[u8] = b"seamlog/login";
 /// The application protocol of gRPC.
 pub const ALPN_GRPC: &[u8] = b"h2";
 /// The application protocol of a handshake that renews an open QUIC or gRPC connection.
@@ -101,6 +103,31 @@ impl TlsMaterial {
         tls
     }
 
+    /// Returns the same certificates for a router's QUIC endpoint that also lets dialers log in
+    /// (ADR 124). It must accept through `quic::Acceptor::guarded`.
+    pub fn taking_logins(&self) -> Result<TlsMaterial, TlsError> {
+        let current = Arc::new(Current(Arc::clone(&self.loaded), ClientCert::Optional));
+        let mut server = server_config(&current, Some(ALPN_QUIC_LOGIN))?;
+        let protocols = &mut Arc::make_mut(&mut server).alpn_protocols;
+        protocols.truncate(1);
+        protocols.extend_from_slice(&self.quic_server.alpn_protocols);
+        Ok(TlsMaterial {
+            quic_server: server,
+            ..self.clone()
+        })
+    }
+
+    pub(crate) fn takes_logins(&self) -> bool {
+        self.quic_server.alpn_protocols[0] == ALPN_QUIC_LOGIN
+    }
+
+    /// Returns the same certificates for a QUIC endpoint that dials routers and logs in there.
+    pub fn logging_in(&self) -> TlsMaterial {
+        let mut tls = self.clone();
+        Arc::make_mut(&mut tls.quic_client).alpn_protocols = vec![ALPN_QUIC_LOGIN.to_vec()];
+        tls
+    }
+
     /// Derives a secret for `purpose` from the private key. It stays the same across restarts,
     /// until the key is replaced.
     pub(crate) fn secret(&self, purpose: &str) -> [u8; 32] {
@@ -114,9 +141,10 @@ impl TlsMaterial {
         self.loaded.load().principal.clone()
     }
 
-    /// Returns this process's certificate chain, leaf first.
+    /// Returns this process's certificate chain, leaf first. It is empty if there is none.
     pub fn chain(&self) -> Vec<CertificateDer<'static>> {
-        self.loaded.load().key.cert.clone()
+        let key = self.loaded.load().key.clone();
+        key.map(|it| it.cert.clone()).unwrap_or_default()
     }
 
     /// Returns the configuration of a gRPC server, which requires a client certificate.
@@ -134,7 +162,8 @@ impl TlsMaterial {
         server_config(&current, None)
     }
 
-    /// Returns the configuration of a QUIC server, which requires a client certificate.
+    /// Returns the configuration of a QUIC server. It requires a client certificate, unless it
+    /// takes logins.
     pub fn quic_server(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.quic_server)
     }

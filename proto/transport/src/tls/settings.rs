@@ -3,7 +3,7 @@
 use crate::{IdentityError, Role};
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The name of the file of CRLs that a process looks for beside its `ca` file.
 pub const DEFAULT_CRL: &str = "revoked.crl";
@@ -17,8 +17,12 @@ pub struct TlsPaths {
     /// The PEM file with the certificates of all trusted CAs.
     pub ca: PathBuf,
     /// The PEM file with this process's certificate, followed by any intermediates.
+    #[serde(skip_serializing_if = "is_empty")]
+    #[cfg_attr(feature = "schema", schemars(!skip_serializing_if))]
     pub cert: PathBuf,
     /// The PEM file with this process's private key.
+    #[serde(skip_serializing_if = "is_empty")]
+    #[cfg_attr(feature = "schema", schemars(!skip_serializing_if))]
     pub key: PathBuf,
     /// The PEM file with the certificate revocation lists (CRLs), at most one for each CA. If
     /// unset, the process reads `revoked.crl` in the folder of `ca` as soon as that file exists.
@@ -32,7 +36,21 @@ pub struct TlsPaths {
     pub client_ca: Option<PathBuf>,
 }
 
+fn is_empty(path: &Path) -> bool {
+    path.as_os_str().is_empty()
+}
+
 impl TlsPaths {
+    /// Names only the CA, for a client that logs in. `cert` and `key` are empty.
+    pub fn ca_only(ca: impl Into<PathBuf>) -> TlsPaths {
+        TlsPaths::new(ca.into(), PathBuf::new(), PathBuf::new())
+    }
+
+    /// Returns false if both `cert` and `key` are empty.
+    pub fn has_certificate(&self) -> bool {
+        !is_empty(&self.cert) || !is_empty(&self.key)
+    }
+
     /// Names the three files that every process needs.
     pub fn new(ca: PathBuf, cert: PathBuf, key: PathBuf) -> TlsPaths {
         TlsPaths {
@@ -69,6 +87,16 @@ pub struct TlsPem {
 }
 
 impl TlsPem {
+    /// Takes only the CA, for a client that logs in. `cert` and `key` are empty.
+    pub fn ca_only(ca: impl Into<Vec<u8>>) -> Self {
+        TlsPem::new(ca, [], [])
+    }
+
+    /// Returns false if both `cert` and `key` are empty.
+    pub fn has_certificate(&self) -> bool {
+        !self.cert.is_empty() || !self.key.is_empty()
+    }
+
     /// Takes the three texts that every process needs.
     pub fn new(ca: impl Into<Vec<u8>>, cert: impl Into<Vec<u8>>, key: impl Into<Vec<u8>>) -> Self {
         TlsPem {

@@ -160,7 +160,7 @@ async fn both_ends_name_their_levels_and_release_0_2_names_none() {
 
     let none = KnownCluster::default();
     let known = seamlog_wire::codec::NEWEST_LEVEL;
-    let new = quic::connect_from_new_sockets(&none, &tls, &config, &addr, name, PATIENCE);
+    let new = quic::connect_from_new_sockets(Some(&none), &tls, &config, &addr, name, PATIENCE);
     assert_eq!(new.await.unwrap().2, Levels { known, cluster: 7 });
     assert_eq!(heard.recv().await, Some(Levels { known, cluster: 0 }));
 }

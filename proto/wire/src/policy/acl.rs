@@ -146,7 +146,8 @@ impl Effect {
 /// such as `group:team-*`, or `cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Acl {
-    /// `User:CN=NAME` for a certificate, `User:NAME` for a password, or `User:*` for everybody.
+    /// `User:CN=NAME` for a certificate, `User:NAME` for a password or a token, or `User:*` for
+    /// everybody.
     pub principal: String,
     pub effect: Effect,
     pub operation: Operation,

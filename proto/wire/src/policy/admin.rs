@@ -1,7 +1,7 @@
 //! The admin requests about the access policy, and their answers. The policy is the ACLs, users,
 //! quotas and the mode (`off`, `warn` or `enforce`), which says whether the ACLs are enforced.
 
-use super::{AclFilter, Mode, PolicyChange};
+use super::{AclFilter, CertificateNames, Mode, PolicyChange};
 use serde::{Deserialize, Serialize};
 
 /// A router sends a [`RouterReport`] at this interval, and after each change of the policy.
@@ -48,6 +48,8 @@ pub struct AccessInfo {
     pub users: u64,
     /// Whom `enforce` would have refused in the last day. A process forgets these when it restarts.
     pub would_refuse: Vec<WouldRefuse>,
+    #[serde(default)]
+    pub certificate_names: CertificateNames,
 }
 
 /// A principal's latest request that only the mode `warn` allowed.

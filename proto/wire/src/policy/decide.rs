@@ -49,11 +49,11 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    fn of(who: &Principal, asked: Question<'_>, acl: Option<Box<Acl>>) -> Self {
+    fn of(who: &Arc<str>, asked: Question<'_>, acl: Option<Box<Acl>>) -> Self {
         let (operation, resource_type, name) = asked;
         let printable = |it: char| if it.is_control() { '?' } else { it };
         Refusal {
-            principal: who.user.clone(),
+            principal: who.clone(),
             operation,
             resource_type,
             name: name.chars().take(MAX_NAME_BYTES).map(printable).collect(),
@@ -89,6 +89,8 @@ impl fmt::Display for Refusal {
                 "the ACL `{acl}` denies it, and an admin can end that with "
             )?;
             f.write_str("`seam acl remove`")
+        } else if principal.len() > MAX_NAME_BYTES {
+            f.write_str("an ACL's principal has at most 255 bytes, so issue a shorter subject")
         } else if check_principal(principal).is_err() {
             f.write_str("ACLs need a certificate with exactly one printable common name")
         } else if kind == ResourceType::Topic && is_internal(&self.name) {
@@ -151,12 +153,12 @@ impl Policy {
     ) -> AccessDecision {
         let asked = question(operation, resource);
         if resource == Resource::Topic(txn::LOG_TOPIC) && operation != Operation::Describe {
-            return AccessDecision::Refused(Refusal::of(principal, asked, None));
+            return AccessDecision::Refused(Refusal::of(self.user_of(principal), asked, None));
         }
         if self.mode == Mode::Off {
             return AccessDecision::Allowed;
         }
-        match self.judge(&principal.user, asked) {
+        match self.judge(self.user_of(principal), asked) {
             Ok(()) => AccessDecision::Allowed,
             Err(acl) => self.refuse(principal, asked, acl),
         }
@@ -165,7 +167,7 @@ impl Policy {
     /// Decides whether `principal` may get a producer id. It needs Write on some topic, or
     /// IdempotentWrite on the cluster (KIP-679).
     pub fn decide_any_write(&self, principal: &Principal) -> AccessDecision {
-        let user = &*principal.user;
+        let user = &**self.user_of(principal);
         let write = Operation::Write;
         let topic = ResourceType::Topic;
         let lets_write = |acl: Acl| {
@@ -225,7 +227,7 @@ impl Policy {
         asked: Question<'_>,
         acl: Option<Box<Acl>>,
     ) -> AccessDecision {
-        let refusal = Refusal::of(who, asked, acl);
+        let refusal = Refusal::of(self.user_of(who), asked, acl);
         match self.mode {
             Mode::Off => AccessDecision::Allowed,
             Mode::Warn => AccessDecision::WouldRefuse(refusal),

@@ -1,6 +1,7 @@
 //! Holds the ACLs in sorted maps, so that a look-up or a change takes logarithmic time.
 
 use super::acl::{ANY_NAME, Acl, Effect, Operation, Pattern, ResourceType};
+use super::subject::CertificateNames;
 use super::user::check_new_principal;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -18,9 +19,9 @@ pub(super) struct AclIndex {
     /// No table is empty, so equal ACLs give equal indexes.
     tables: BTreeMap<(ResourceType, Pattern), Table>,
     pub(super) count: usize,
-    /// Counts the ACLs of each principal whose name no login can produce, such as a certificate's
-    /// whole subject. These ACLs never match.
-    pub(super) unmatchable: BTreeMap<String, usize>,
+    /// For each way to name certificates, counts the ACLs of each principal that no login can
+    /// have. These ACLs never match.
+    unmatchable: [BTreeMap<String, usize>; 2],
 }
 
 fn key_of(principal: &str, name: &str) -> String {
@@ -74,14 +75,22 @@ impl AclIndex {
         } else if table.is_empty() {
             self.tables.remove(&kind);
         }
-        if check_new_principal(&acl.principal).is_err() {
-            let before = self.unmatchable.remove(&acl.principal).unwrap_or(0);
-            let count = if is_present { before + 1 } else { before - 1 };
-            if count > 0 {
-                self.unmatchable.insert(acl.principal.clone(), count);
+        for names in [CertificateNames::CommonName, CertificateNames::Subject] {
+            if check_new_principal(&acl.principal, names).is_err() {
+                let counts = &mut self.unmatchable[names as usize];
+                let before = counts.remove(&acl.principal).unwrap_or(0);
+                let count = if is_present { before + 1 } else { before - 1 };
+                if count > 0 {
+                    counts.insert(acl.principal.clone(), count);
+                }
             }
         }
         true
+    }
+
+    /// Returns the principals that have ACLs, and that no login has under these `names`.
+    pub(super) fn unmatchable(&self, names: CertificateNames) -> impl Iterator<Item = &String> {
+        self.unmatchable[names as usize].keys()
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = Acl> {

@@ -9,6 +9,7 @@ mod admin;
 mod decide;
 mod index;
 mod quota;
+mod subject;
 mod user;
 
 pub use acl::{
@@ -20,13 +21,18 @@ pub use admin::{
 };
 pub use decide::{AccessDecision, Refusal};
 pub use quota::{ByteRate, Quota};
-pub use user::{EVERYBODY, SaltKey, ScramHash, User, Verifier, check_principal, check_user_name};
+pub use subject::{CertificateNames, by_common_name, parse_subject, write_attribute};
+pub use user::{
+    EVERYBODY, SaltKey, ScramHash, User, Verifier, check_principal, check_user_name, is_token_name,
+};
 
+use crate::access::Principal;
 use crate::choice::UnknownWord;
 use crate::meta::{MetaItem, MetaUpdate};
 use index::AclIndex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use thiserror::Error;
 use user::check_new_principal;
 
@@ -41,15 +47,30 @@ pub const MAX_CHANGES: usize = 1_000;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum InvalidPolicy {
     #[error(
-        "write the principal as User:CN=NAME for a certificate, User:NAME for a password, or \
-         User:* for everybody, in at most 255 printable bytes"
+        "write the principal as User:CN=NAME for a certificate, User:NAME for a password or \
+         a token, or User:* for everybody, in at most 255 printable bytes"
     )]
     Principal,
     #[error(
-        "no client can log in as this principal: write User:CN=NAME with only the certificate's \
-         common name, unescaped, or User:NAME for a password; the only wildcard is User:*"
+        "no client can log in as this principal: write User:CN=NAME for a certificate, or \
+         User:NAME for a password or a token; the only wildcard is User:*"
     )]
     NoSuchLogin,
+    #[error(
+        "no client can log in as this principal: write User:CN=NAME with only the certificate's \
+         common name, unescaped; for whole subjects, see `seam access certificate-names --help`"
+    )]
+    WholeSubject,
+    #[error(
+        "no client can log in as this principal: write the subject as Kafka does, like \
+         User:CN=reports,OU=guests,O=Shop; `seam access whoami --certificate FILE` prints it"
+    )]
+    SubjectText,
+    #[error(
+        "the ACL `{0}` could stop denying: name the certificates that it is meant for in the same \
+         change, or remove it; see `seam access certificate-names --help`"
+    )]
+    DenyWouldLapse(Box<Acl>),
     #[error("the name in an ACL needs 1 to 255 printable bytes")]
     Name,
     #[error("no ACL matches a topic under `seam.`; give the ACL to the group instead")]
@@ -107,12 +128,15 @@ pub enum PolicyChange {
         rate: ByteRate,
         per_s: Option<u64>,
     },
+    /// Only an admin may ask for it, and only from format level 5 on.
+    SetCertificateNames(CertificateNames),
 }
 
 impl PolicyChange {
-    /// Refuses a change that no client may ask for, whatever the policy holds. A client may remove
-    /// what an earlier release has stored for a principal that never matches.
-    pub fn check(&self) -> Result<(), InvalidPolicy> {
+    /// Refuses a change that no client may ask for while certificates have these `names`. A client
+    /// may remove what is stored for a principal that never matches.
+    pub fn check(&self, names: CertificateNames) -> Result<(), InvalidPolicy> {
+        let check_new_principal = |principal| check_new_principal(principal, names);
         match self {
             Self::AddAcl(acl) => acl.check().and(check_new_principal(&acl.principal)),
             Self::RemoveAcl(acl) => acl.check(),
@@ -125,7 +149,7 @@ impl PolicyChange {
                 check_new_principal(principal).and(quota.check())
             }
             Self::SetMode(Mode::Off) => Err(InvalidPolicy::ModeOff),
-            Self::SetMode(Mode::Warn | Mode::Enforce) => Ok(()),
+            Self::SetMode(Mode::Warn | Mode::Enforce) | Self::SetCertificateNames(_) => Ok(()),
             Self::SetSaltKey(_) => Err(InvalidPolicy::SaltKey),
             Self::SetVerifier {
                 hash,
@@ -149,6 +173,7 @@ impl PolicyChange {
 pub struct Policy {
     version: u64,
     mode: Mode,
+    certificate_names: CertificateNames,
     salt_key: SaltKey,
     acls: AclIndex,
     users: BTreeMap<String, User>,
@@ -164,6 +189,23 @@ impl Policy {
 
     pub fn mode(&self) -> Mode {
         self.mode
+    }
+
+    pub fn certificate_names(&self) -> CertificateNames {
+        self.certificate_names
+    }
+
+    /// Returns the name that `principal` has in ACLs, quotas and the audit.
+    pub fn user_of<'p>(&self, principal: &'p Principal) -> &'p Arc<str> {
+        principal.user_by(self.certificate_names)
+    }
+
+    /// Returns `principal` with [`Self::user_of`] in its field `user`.
+    pub fn named(&self, principal: Principal) -> Principal {
+        Principal {
+            user: self.user_of(&principal).clone(),
+            ..principal
+        }
     }
 
     /// Returns the bytes of the [`SaltKey`]. They are empty while the mode is `off`.
@@ -185,8 +227,8 @@ impl Policy {
         let with_quota = self
             .quotas
             .keys()
-            .filter(|it| check_new_principal(it).is_err());
-        let with_acls = self.acls.unmatchable.keys().take(most);
+            .filter(|it| check_new_principal(it, self.certificate_names).is_err());
+        let with_acls = self.acls.unmatchable(self.certificate_names).take(most);
         let found = BTreeSet::from_iter(with_acls.chain(with_quota.take(most)));
         found.into_iter().take(most).cloned().collect()
     }
@@ -236,6 +278,7 @@ impl Policy {
             PolicyChange::RemoveUser(name) => !self.users.contains_key(name),
             PolicyChange::SetQuota { principal, quota } => self.own_quota(principal) == *quota,
             PolicyChange::SetMode(mode) => self.mode == *mode,
+            PolicyChange::SetCertificateNames(names) => self.certificate_names == *names,
             PolicyChange::SetSaltKey(key) => self.salt_key == *key,
             PolicyChange::SetVerifier {
                 name,
@@ -253,8 +296,44 @@ impl Policy {
         }
     }
 
+    /// Returns how certificates are named after `changes`.
+    pub fn certificate_names_after(&self, changes: &[PolicyChange]) -> CertificateNames {
+        let last = changes.iter().rev().find_map(|change| match change {
+            PolicyChange::SetCertificateNames(names) => Some(*names),
+            _ => None,
+        });
+        last.unwrap_or(self.certificate_names)
+    }
+
+    /// Refuses `changes` that this policy cannot take together.
+    pub fn admit(&self, changes: &[PolicyChange]) -> Result<(), InvalidPolicy> {
+        self.check_room(changes)?;
+        self.check_denials(changes)
+    }
+
+    /// Refuses a switch of the certificates' names that leaves out an ACL which denies something to
+    /// a certificate. Only the operator knows whom that ACL means, so `changes` must remove it, or
+    /// confirm it by adding it again.
+    fn check_denials(&self, changes: &[PolicyChange]) -> Result<(), InvalidPolicy> {
+        if self.certificate_names_after(changes) == self.certificate_names {
+            return Ok(());
+        }
+        let settled = BTreeSet::from_iter(changes.iter().filter_map(|change| match change {
+            PolicyChange::AddAcl(acl) | PolicyChange::RemoveAcl(acl) => Some(acl),
+            _ => None,
+        }));
+        let could_lapse = |acl: &Acl| {
+            acl.effect == Effect::Deny
+                && acl.principal.contains('=')
+                && check_new_principal(&acl.principal, self.certificate_names).is_ok()
+                && !settled.contains(acl)
+        };
+        let first = self.acls().find(could_lapse);
+        first.map_or(Ok(()), |acl| Err(InvalidPolicy::DenyWouldLapse(acl.into())))
+    }
+
     /// Refuses `changes` if their additions exceed a limit. Their removals make no room.
-    pub fn check_room(&self, changes: &[PolicyChange]) -> Result<(), InvalidPolicy> {
+    fn check_room(&self, changes: &[PolicyChange]) -> Result<(), InvalidPolicy> {
         use PolicyChange::*;
         let mut acls = self.acls.count;
         let mut users = self.users.len();
@@ -268,6 +347,7 @@ impl Policy {
                     quotas += usize::from(!self.quotas.contains_key(principal))
                 }
                 RemoveAcl(_) | RemoveUser(_) | SetMode(_) | SetSaltKey(_) => {}
+                SetCertificateNames(_) => {}
             }
         }
         let counts = [
@@ -299,6 +379,9 @@ impl Policy {
                 self.quotas.insert(principal.clone(), *quota) != Some(*quota)
             }
             SetMode(mode) => std::mem::replace(&mut self.mode, *mode) != *mode,
+            SetCertificateNames(names) => {
+                std::mem::replace(&mut self.certificate_names, *names) != *names
+            }
             SetSaltKey(key) => std::mem::replace(&mut self.salt_key, key.clone()) != *key,
             SetVerifier {
                 name,
@@ -342,7 +425,11 @@ impl Policy {
     /// Lists the changes that turn the default policy into this one.
     pub fn as_changes(&self) -> Vec<PolicyChange> {
         use PolicyChange::*;
-        let mut changes = vec![SetMode(self.mode), SetSaltKey(self.salt_key.clone())];
+        let mut changes = vec![
+            SetMode(self.mode),
+            SetSaltKey(self.salt_key.clone()),
+            SetCertificateNames(self.certificate_names),
+        ];
         changes.retain(|change| !Policy::default().holds(change));
         changes.extend(self.acls().map(AddAcl));
         changes.extend(self.users.values().cloned().map(Box::new).map(SetUser));

@@ -1,5 +1,6 @@
 //! Tests the policy's decisions, and compares its index with a plain scan.
 
+use super::CertificateNames::{CommonName, Subject};
 use super::Operation::*;
 use super::*;
 use crate::access::Principal;
@@ -265,12 +266,14 @@ fn nothing_is_added_for_a_principal_that_never_matches_and_what_is_stored_can_go
         "*",
         "ANONYMOUS",
         "not-yet@shop",
+        "oidc:auth0|7",
+        "oidc:spiffe://shop/till",
         "CN=Shop, Inc.",
         "CN=*.shop.example",
         "CN=c++",
     ] {
         for change in changes(&format!("User:{sound}"), true) {
-            assert_eq!(change.check(), Ok(()), "{sound}");
+            assert_eq!(change.check(CommonName), Ok(()), "{sound}");
         }
     }
     for name in [
@@ -292,13 +295,83 @@ fn nothing_is_added_for_a_principal_that_never_matches_and_what_is_stored_can_go
         let principal = format!("User:{name}");
         let mut policy = Policy::default();
         for change in changes(&principal, true) {
-            assert_eq!(change.check(), Err(InvalidPolicy::NoSuchLogin), "{name}");
+            let refusal = change.check(CommonName).expect_err(name).to_string();
+            assert!(refusal.starts_with("no client can log in"), "{name}");
             policy.apply(&change);
         }
         for change in changes(&principal, false).iter().rev() {
             assert_eq!(policy.unmatchable_principals(8), [principal.as_str()]);
-            assert!(change.check().is_ok() && policy.apply(change), "{name}");
+            assert!(
+                change.check(CommonName).is_ok() && policy.apply(change),
+                "{name}"
+            );
         }
         assert_eq!(policy, Policy::default());
+    }
+}
+
+#[test]
+fn the_policy_chooses_between_the_two_names_of_a_certificate() {
+    let guest = Principal::client("reports").with_subject("User:CN=reports,OU=guests");
+    let mut policy = Policy::default();
+    for change in [
+        PolicyChange::SetMode(Mode::Enforce),
+        add("allow User:CN=reports read topic:by-name"),
+        add("allow User:CN=reports,OU=guests read topic:by-subject"),
+    ] {
+        policy.apply(&change);
+    }
+    for names in [CommonName, Subject, CommonName] {
+        policy.apply(&PolicyChange::SetCertificateNames(names));
+        let reads = |who: &Principal| {
+            ["by-name", "by-subject"]
+                .map(|it| policy.decide(who, Operation::Read, Resource::Topic(it)))
+                .map(|it| it.allows())
+        };
+        let expected = [names == CommonName, names == Subject];
+        assert_eq!(reads(&guest), expected);
+        assert_eq!(reads(&policy.named(guest.clone())), expected);
+        assert_eq!(reads(&Principal::client("reports")), [true, false]);
+        assert_eq!(
+            policy.unmatchable_principals(8).is_empty(),
+            names == Subject
+        );
+    }
+}
+
+#[test]
+fn a_switch_of_names_must_settle_each_denial_of_a_certificate() {
+    for (from, to, holder) in [
+        (CommonName, Subject, "User:CN=reports"),
+        (Subject, CommonName, "User:CN=reports,OU=guests"),
+    ] {
+        let denial: Acl = format!("deny {holder} read topic:t").parse().unwrap();
+        let mut policy = Policy::default();
+        for change in [
+            PolicyChange::SetCertificateNames(from),
+            PolicyChange::AddAcl(denial.clone()),
+            add("deny User:ann read topic:t"),
+            add("allow User:CN=other read topic:t"),
+        ] {
+            policy.apply(&change);
+        }
+        let switch = PolicyChange::SetCertificateNames(to);
+        let lapse = Err(InvalidPolicy::DenyWouldLapse(denial.clone().into()));
+        assert_eq!(policy.admit(std::slice::from_ref(&switch)), lapse);
+        let removal = PolicyChange::RemoveAcl(denial);
+        assert_eq!(policy.admit(&[switch, removal]), Ok(()));
+        let repeated = PolicyChange::SetCertificateNames(from);
+        assert_eq!(policy.admit(&[repeated]), Ok(()));
+    }
+}
+
+#[test]
+fn under_subjects_an_acl_needs_kafkas_spelling() {
+    let check = |principal| add(&format!("deny User:{principal} read topic:t")).check(Subject);
+    for sound in ["CN=a", "CN=svc,CN=Users,DC=corp", "O=Shop", "ann", "*"] {
+        assert_eq!(check(sound), Ok(()), "{sound}");
+    }
+    for wrong in ["CN=a, OU=b", "CN=Shop, Inc.", "cn=a", "CN=a,OU=*"] {
+        assert!(check(wrong).is_err(), "{wrong}");
     }
 }

@@ -2,6 +2,7 @@
 
 use super::InvalidPolicy;
 use super::acl::{ANY_NAME, is_printable};
+use super::subject::{CertificateNames, parse_subject};
 use crate::access::{ANONYMOUS, CERTIFICATE_PREFIX, USER_PREFIX};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -134,18 +135,35 @@ pub fn check_principal(principal: &str) -> Result<(), InvalidPolicy> {
     fits.then_some(()).ok_or(InvalidPolicy::Principal)
 }
 
-/// Refuses what [`check_principal`] refuses, and a form that no login has, such as a certificate's
-/// whole subject or a prefix. An ACL that denies something to it would deny nothing.
-pub fn check_new_principal(principal: &str) -> Result<(), InvalidPolicy> {
+/// Returns whether a token may give its holder `name`, which follows `User:`. Such a name passes
+/// for no certificate, wildcard, anonymous client or principal of Kerberos.
+pub fn is_token_name(name: &str) -> bool {
+    let is_reserved = |it: char| it.is_whitespace() || "=*,".contains(it);
+    check_principal(&[USER_PREFIX, name].concat()).is_ok()
+        && !name.contains(is_reserved)
+        && (name.contains(':') || !name.contains('/'))
+        && name != ANONYMOUS
+}
+
+/// Refuses what [`check_principal`] refuses, and a form that no login has while certificates have
+/// these `names`, such as a prefix. An ACL that denies something to it would deny nothing.
+pub fn check_new_principal(principal: &str, names: CertificateNames) -> Result<(), InvalidPolicy> {
     check_principal(principal)?;
-    let can_match = match principal.strip_prefix(CERTIFICATE_PREFIX) {
-        Some(name) => !name.ends_with(ANY_NAME) && name.trim() == name && !has_subject_syntax(name),
-        None => {
-            let name = &principal[USER_PREFIX.len()..];
-            [ANY_NAME, ANONYMOUS].contains(&name) || check_user_name(name).is_ok()
-        }
-    };
-    can_match.then_some(()).ok_or(InvalidPolicy::NoSuchLogin)
+    let name = &principal[USER_PREFIX.len()..];
+    if [ANY_NAME, ANONYMOUS].contains(&name) || is_token_name(name) {
+        return Ok(());
+    }
+    let is_subject = parse_subject(name).is_some();
+    let is_common_name = |it: &str| it.trim() == it && !has_subject_syntax(it);
+    match names {
+        _ if name.ends_with(ANY_NAME) || !name.contains('=') => Err(InvalidPolicy::NoSuchLogin),
+        CertificateNames::Subject => is_subject.then_some(()).ok_or(InvalidPolicy::SubjectText),
+        CertificateNames::CommonName => match principal.strip_prefix(CERTIFICATE_PREFIX) {
+            Some(name) if is_common_name(name) => Ok(()),
+            Some(_) | None if is_subject => Err(InvalidPolicy::WholeSubject),
+            Some(_) | None => Err(InvalidPolicy::NoSuchLogin),
+        },
+    }
 }
 
 /// Returns whether a common name is followed by another attribute, or has an escaped comma

@@ -35,6 +35,17 @@ pub struct Answer {
     pub records: Vec<Vec<Bytes>>,
 }
 
+impl Answer {
+    /// Returns an empty answer to `fetch`, after which the client starts a new fetch session.
+    pub fn without_session(fetch: &Fetch) -> Answer {
+        let mut answer = Answer::default();
+        if fetch.is_incremental {
+            answer.response.error_code = ResponseError::FetchSessionIdNotFound.code();
+        }
+        answer
+    }
+}
+
 /// What an answer can say about one partition.
 #[allow(clippy::large_enum_variant, reason = "nobody stores it")]
 enum Outcome {

@@ -9,6 +9,7 @@ pub fn seen_by(own: u32, others: &[u32]) -> Brokers {
         addr: format!("host-{id}:7000"),
         kafka_host: format!("host-{id}"),
         kafka_port: 9092,
+        listeners: Vec::new(),
     };
     Brokers::new(router(own), others.iter().copied().map(router))
 }

@@ -54,7 +54,7 @@ async fn find(cx: &Context, brokers: &Brokers, key_type: i8, key: StrBytes) -> C
                 let why = format!("{why}; a member needs `read` in place of `describe`");
                 return refuse(error, why).with_key(key);
             }
-            name(brokers.coordinator(key.as_str()))
+            name(cx, brokers.coordinator(key.as_str()))
         }
         TRANSACTION => {
             let range = cx
@@ -64,7 +64,7 @@ async fn find(cx: &Context, brokers: &Brokers, key_type: i8, key: StrBytes) -> C
                 Ok(range) => {
                     let leader = brokers.leader(range, None);
                     let router = brokers.all().iter().find(|it| it.id == leader);
-                    name(router.expect("the leader is live"))
+                    name(cx, router.expect("the leader is live"))
                 }
                 Err(error) => refuse(failure_of(&error), error.detail),
             }
@@ -77,11 +77,18 @@ async fn find(cx: &Context, brokers: &Brokers, key_type: i8, key: StrBytes) -> C
     found.with_key(key)
 }
 
-fn name(router: &RouterView) -> Coordinator {
+fn name(cx: &Context, router: &RouterView) -> Coordinator {
+    let Some((host, port)) = cx.endpoint(router) else {
+        let why = format!(
+            "{} lacks this listener; give all routers the same",
+            router.name
+        );
+        return refuse(ResponseError::CoordinatorNotAvailable, why);
+    };
     Coordinator::default()
         .with_node_id(BrokerId(router.id as i32))
-        .with_host(StrBytes::from_string(router.kafka_host.clone()))
-        .with_port(router.kafka_port.into())
+        .with_host(host)
+        .with_port(port)
 }
 
 fn refuse(error: ResponseError, why: impl Into<StrBytes>) -> Coordinator {

@@ -38,6 +38,8 @@ use uuid::Uuid;
 const CREATE_WAIT: Duration = Duration::from_secs(1);
 /// The most topics that one request creates at the same time.
 const CREATIONS_AT_ONCE: usize = 16;
+/// The first version of Metadata whose clients know `LISTENER_NOT_FOUND`.
+const LISTENER_ERROR_VERSION: i16 = 6;
 /// The values of DescribeCluster's `endpoint_type`.
 const BROKER_ENDPOINTS: i8 = 1;
 const CONTROLLER_ENDPOINTS: i8 = 2;
@@ -62,20 +64,20 @@ pub async fn metadata(cx: &Context, request: MetadataRequest) -> MetadataRespons
             let searches = Vec::from_iter(some.iter().map(|topic| find(cx, topic, may_create, by)));
             let found = join_all(searches).await;
             topics.extend(some.iter().zip(found).map(|(asked, found)| match found {
-                Ok(topic) => describe(session, &brokers, topic, zone),
+                Ok(topic) => describe(cx, &brokers, topic, zone),
                 Err(error) => refuse(asked, error, cx.version),
             }));
         }
     } else {
         let all = session.visible_topics().into_iter();
-        topics.extend(all.map(|topic| describe(session, &brokers, topic, zone)));
+        topics.extend(all.map(|topic| describe(cx, &brokers, topic, zone)));
     }
-    let listed = brokers.all().iter().map(|router| {
+    let listed = reachable(cx, &brokers).map(|(id, host, port)| {
         MetadataResponseBroker::default()
-            .with_node_id(BrokerId(router.id as i32))
-            .with_host(StrBytes::from_string(router.kafka_host.clone()))
-            .with_port(router.kafka_port.into())
-            .with_rack(rack(&brokers, router.id))
+            .with_node_id(BrokerId(id as i32))
+            .with_host(host)
+            .with_port(port)
+            .with_rack(rack(&brokers, id))
     });
     let mut response = MetadataResponse::default();
     if request.include_cluster_authorized_operations {
@@ -90,7 +92,7 @@ pub async fn metadata(cx: &Context, request: MetadataRequest) -> MetadataRespons
     response
         .with_brokers(listed.collect())
         .with_cluster_id(Some(cluster_id(session)))
-        .with_controller_id(BrokerId(brokers.controller().id as i32))
+        .with_controller_id(controller(cx, &brokers))
         .with_topics(topics)
 }
 
@@ -109,12 +111,12 @@ pub async fn describe_cluster(
             .with_error_message(Some(StrBytes::from_static_str(why)));
     }
     let brokers = cx.session.brokers();
-    let listed = brokers.all().iter().map(|router| {
+    let listed = reachable(cx, &brokers).map(|(id, host, port)| {
         DescribeClusterBroker::default()
-            .with_broker_id(BrokerId(router.id as i32))
-            .with_host(StrBytes::from_string(router.kafka_host.clone()))
-            .with_port(router.kafka_port.into())
-            .with_rack(rack(&brokers, router.id))
+            .with_broker_id(BrokerId(id as i32))
+            .with_host(host)
+            .with_port(port)
+            .with_rack(rack(&brokers, id))
     });
     let mut response = DescribeClusterResponse::default();
     if request.include_cluster_authorized_operations {
@@ -124,7 +126,20 @@ pub async fn describe_cluster(
     response
         .with_brokers(listed.collect())
         .with_cluster_id(cluster_id(&cx.session))
-        .with_controller_id(BrokerId(brokers.controller().id as i32))
+        .with_controller_id(controller(cx, &brokers))
+}
+
+/// Returns the id, the host and the port of each live router that has the client's listener.
+fn reachable(cx: &Context, brokers: &Brokers) -> impl Iterator<Item = (u32, StrBytes, i32)> {
+    brokers.all().iter().filter_map(|router| {
+        let (host, port) = cx.endpoint(router)?;
+        Some((router.id, host, port))
+    })
+}
+
+fn controller(cx: &Context, brokers: &Brokers) -> BrokerId {
+    let usual = Some(brokers.controller()).filter(|it| cx.endpoint(it).is_some());
+    BrokerId(usual.unwrap_or(brokers.own()).id as i32)
 }
 
 fn rack(brokers: &Brokers, id: u32) -> Option<StrBytes> {
@@ -196,17 +211,26 @@ async fn create(cx: &Context, name: &str, by: Instant) -> Result<TopicView, Resp
 }
 
 fn describe(
-    session: &Session,
+    cx: &Context,
     brokers: &Brokers,
     topic: TopicView,
     zone: Option<&str>,
 ) -> MetadataResponseTopic {
+    let session = &cx.session;
+    let listener = cx.listener.name.as_deref();
+    let lacks_listener = |id| {
+        let mut all = brokers.all().iter();
+        listener.is_some() && all.any(|it| it.id == id && it.endpoint(listener).is_none())
+    };
     let partitions = topic.ranges.iter().zip(0..).map(|(range, index)| {
         let view = session.partition_view(brokers, &topic, *range, zone);
         let list = |ids: Vec<u32>| Vec::from_iter(ids.into_iter().map(|id| BrokerId(id as i32)));
         let (error, leader) = match view.leader {
-            Some(id) => (0, id as i32),
-            None => (ResponseError::LeaderNotAvailable.code(), -1),
+            Some(id) if !lacks_listener(id) => (0, id as i32),
+            Some(_) if cx.version >= LISTENER_ERROR_VERSION => {
+                (ResponseError::ListenerNotFound.code(), -1)
+            }
+            Some(_) | None => (ResponseError::LeaderNotAvailable.code(), -1),
         };
         MetadataResponsePartition::default()
             .with_error_code(error)

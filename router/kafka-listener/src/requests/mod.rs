@@ -57,6 +57,10 @@ impl Handlers {
         }
     }
 
+    pub fn context(&self) -> &Context {
+        &self.cx
+    }
+
     pub fn has_fetched(&self) -> bool {
         self.fetches.is_some()
     }

@@ -1,4 +1,4 @@
-//! Refuses SASL on a connection that has its principal already, as Kafka does.
+//! Refuses SASL on a connection that can no longer log in, or never could, as Kafka does.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
@@ -9,7 +9,7 @@ pub fn handshake() -> SaslHandshakeResponse {
 }
 
 pub fn authenticate() -> SaslAuthenticateResponse {
-    let why = "a password needs kafka.auth = \"sasl\" and a new connection without a certificate";
+    let why = "a login needs a listener that takes it, and must begin with SaslHandshake";
     SaslAuthenticateResponse::default()
         .with_error_code(ResponseError::IllegalSaslState.code())
         .with_error_message(Some(StrBytes::from_static_str(why)))

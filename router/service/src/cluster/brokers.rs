@@ -14,6 +14,7 @@ use seamlog_transport::cluster::KnownCluster;
 use seamlog_transport::meta_client::MetaClient;
 use seamlog_wire::RangeId;
 use seamlog_wire::admin::request::RegisterRouter;
+use seamlog_wire::codec::LEVEL_OF_0_4;
 use seamlog_wire::routers::{Contacts, RelayedRouter, RouterRegistration, RouterView};
 use seamlog_wire::traps::{self, Trap};
 use std::collections::BTreeMap;
@@ -248,9 +249,20 @@ impl BrokerList {
         }
     }
 
-    /// Returns whether `router` has this router's name and addresses.
+    /// Returns whether `router` has this router's name and addresses, apart from further listeners.
     fn is_own(&self, router: &RouterView) -> bool {
-        *router == self.own.with_id(router.id)
+        let mut own = self.own.with_id(router.id);
+        own.listeners.clone_from(&router.listeners);
+        *router == own
+    }
+
+    /// Returns what the registry can hold about this router at the cluster's format level.
+    fn registration(&self) -> RouterRegistration {
+        let mut own = self.own.clone();
+        if self.cluster.level() < LEVEL_OF_0_4 {
+            own.listeners.clear();
+        }
+        own
     }
 
     /// Waits until the watch has shown this router's registration. The router then has its
@@ -272,19 +284,30 @@ impl BrokerList {
         .await;
     }
 
+    async fn until_level_of_listeners(&self) {
+        // The watch tells the level a moment after the registry.
+        let reached = || self.cluster.reached(LEVEL_OF_0_4);
+        if timeout(REGISTER_PAUSE, reached()).await.is_err() {
+            tracing::warn!("kafka.listeners serve clients after `seam cluster finish-upgrade`");
+            reached().await;
+        }
+    }
+
     /// Registers this router once it has its metadata, and again if an operator removes it
     /// while it runs. A router whose entry is right needs no leader of metad. Never returns.
     pub(crate) async fn keep_registered(self: Arc<Self>, metad: MetaClient) {
         let mut registry = self.registry();
         let _ = registry.wait_for(Option::is_some).await;
-        let is_listed =
-            |all: &Option<Vec<RouterView>>| all.iter().flatten().any(|it| self.is_own(it));
         let is_named =
             |all: &Option<Vec<RouterView>>| all.iter().flatten().any(|it| it.name == self.own.name);
         loop {
+            let own = self.registration();
+            let is_listed = |all: &Option<Vec<RouterView>>| {
+                all.iter().flatten().any(|it| *it == own.with_id(it.id))
+            };
             let mut has_warned = false;
             while !is_listed(&registry.borrow()) {
-                let router = self.own.clone();
+                let router = own.clone();
                 let answer = metad.admin(RegisterRouter { router }).await;
                 if let Err(error) = answer
                     && !std::mem::replace(&mut has_warned, true)
@@ -293,7 +316,11 @@ impl BrokerList {
                 }
                 let _ = timeout(REGISTER_PAUSE, registry.wait_for(is_listed)).await;
             }
-            let _ = registry.wait_for(|all| !is_listed(all)).await;
+            tokio::select! {
+                biased;
+                () = self.until_level_of_listeners(), if own != self.own => continue,
+                _ = registry.wait_for(|all| !is_listed(all)) => {}
+            }
             // Two routers with one name must not replace each other's entry again and again.
             if is_named(&registry.borrow()) {
                 tracing::error!("another router uses this router's name; give each its own");
@@ -313,6 +340,7 @@ mod tests {
             addr: format!("host-{id}:7000"),
             kafka_host: format!("host-{id}"),
             kafka_port: 9092,
+            listeners: Vec::new(),
         }
     }
 

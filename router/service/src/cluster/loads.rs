@@ -3,7 +3,7 @@
 use crate::process::busy::SWEEP_INTERVAL;
 use crate::process::state::Process;
 use parking_lot::Mutex;
-use seamlog_wire::routers::RouterLoad;
+use seamlog_wire::routers::{IssuerFailure, RouterLoad};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -29,6 +29,7 @@ struct Measured {
     totals: VecDeque<(Instant, [u64; 2])>,
     swept_at: Option<Instant>,
     takes_clients: bool,
+    issuer_failure: Option<IssuerFailure>,
 }
 
 impl Measured {
@@ -74,6 +75,11 @@ impl Loads {
         self.measured.lock().takes_clients = takes_clients;
     }
 
+    /// Returns the failure before.
+    pub fn set_issuer_failure(&self, failure: Option<IssuerFailure>) -> Option<IssuerFailure> {
+        std::mem::replace(&mut self.measured.lock().issuer_failure, failure)
+    }
+
     pub fn own(&self, process: &Process) -> RouterLoad {
         let measured = self.measured.lock();
         let [write_bytes_per_s, read_bytes_per_s] = measured.rates();
@@ -84,6 +90,7 @@ impl Loads {
             write_bytes_per_s,
             read_bytes_per_s,
             commit_memory_percent: process.metrics.commit_memory_percent.get() as u8,
+            issuer_failure: measured.issuer_failure.clone(),
             busy_connections: process.busy.count(),
             takes_clients: measured.takes_clients && !process.stop.is_cancelled(),
         }

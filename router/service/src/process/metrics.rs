@@ -47,6 +47,12 @@ seamlog_service::metric_struct! {
         pub oldest_transaction_seconds: Gauge,
         /// How full the memory for the commits of finished transactional ids is.
         pub commit_memory_percent: Gauge,
+        /// Connections that have got a session: by a certificate, a password, a token or nothing.
+        pub logins: Counter,
+        /// Logins that this router has refused.
+        pub logins_refused: Counter,
+        /// Open connections that have shown a new token or password.
+        pub login_renewals: Counter,
         /// Committed transactions whose markers this router has sent.
         pub transactions_committed: Counter,
         /// Aborted transactions whose markers this router has sent.

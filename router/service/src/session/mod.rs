@@ -5,6 +5,7 @@ pub mod admin;
 mod describe;
 mod gauges;
 pub mod handle;
+pub mod login;
 mod records;
 pub mod service;
 mod sizes;

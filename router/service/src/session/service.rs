@@ -5,12 +5,14 @@ use crate::append::ranges::ActiveRanges;
 use crate::cluster::state::Cluster;
 use crate::read::state::Reads;
 use crate::tenants::client::{Client, Login};
+use crate::tenants::credential::{Credential, LoginFailure};
 use crate::tenants::state::Tenants;
 use seamlog_service::audit::Source;
-use seamlog_wire::access::{Action, Denied, Principal, Resource, permit};
-use seamlog_wire::policy::{Policy, User};
+use seamlog_transport::identity::{IdentityError, is_nameless};
+use seamlog_wire::access::{Action, Principal, Resource, permit};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// A listener's handle on the router.
 #[derive(Clone)]
@@ -30,29 +32,31 @@ impl Service {
 
     /// Starts a session for the holder of a verified certificate, or for an anonymous client. After
     /// a refusal the listener must close the connection. Audits both outcomes.
-    pub fn admit(&self, principal: Principal, addr: SocketAddr) -> Result<Session, Denied> {
+    pub fn admit(&self, principal: Principal, addr: SocketAddr) -> Result<Session, LoginFailure> {
         let is_anonymous = principal == Principal::anonymous();
         let mechanism = if is_anonymous { "none" } else { "certificate" };
-        if let Err(denied) = permit(&principal, Action::UseRouter, Resource::Cluster) {
-            self.cluster.process.metrics.not_authorized.inc();
-            self.audit_login(&principal, addr, mechanism, Some(&denied.to_string()));
-            return Err(denied);
-        }
-        self.audit_login(&principal, addr, mechanism, None);
-        Ok(self.session(principal, Some(Login { addr, user: None })))
+        let principal = self.tenants.access.policy().named(principal);
+        let refusal = match permit(&principal, Action::UseRouter, Resource::Cluster) {
+            Err(denied) => denied.to_string(),
+            Ok(()) if is_nameless(&principal) => {
+                self.require_policy()?;
+                IdentityError::Nameless.to_string()
+            }
+            Ok(()) => {
+                self.audit_login(&principal, addr, mechanism, None);
+                return Ok(self.client_session(principal, addr, Credential::Connection));
+            }
+        };
+        self.cluster.process.metrics.not_authorized.inc();
+        self.audit_login(&principal, addr, mechanism, Some(&refusal));
+        Err(LoginFailure::Refused(refusal))
     }
 
-    /// Starts a session for a client whose password has matched the verifiers in `user`.
-    pub fn admit_user(&self, user: User, addr: SocketAddr, mechanism: &str) -> Session {
-        let principal = Principal::user(&user.name);
-        let user = Some(user);
-        self.audit_login(&principal, addr, mechanism, None);
-        self.session(principal, Some(Login { addr, user }))
-    }
-
-    /// Audits that a client has failed to log in as the user `name`.
-    pub fn refuse_login(&self, name: &str, addr: SocketAddr, mechanism: &str, why: &str) {
-        self.audit_login(&Principal::user(name), addr, mechanism, Some(why));
+    /// A router that has just started knows no users and names, and must refuse nobody for that.
+    pub(super) fn require_policy(&self) -> Result<(), LoginFailure> {
+        let why = "the router has no current users and ACLs from metad; try again shortly";
+        let policy = self.tenants.access.current_policy();
+        policy.map(drop).or(Err(LoginFailure::Unavailable(why)))
     }
 
     /// Returns the zone in which this router runs.
@@ -60,12 +64,7 @@ impl Service {
         &self.cluster.process.zone
     }
 
-    /// Calls `read` with the policy. Updates wait for it, so it must be quick.
-    pub fn with_policy<T>(&self, read: impl FnOnce(&Policy) -> T) -> T {
-        read(&self.tenants.access.policy())
-    }
-
-    fn audit_login(
+    pub(super) fn audit_login(
         &self,
         who: &Principal,
         addr: SocketAddr,
@@ -78,6 +77,20 @@ impl Service {
             router: Some(&self.cluster.process.name),
         };
         self.tenants.access.audit.login(source, mechanism, failure);
+        let metrics = &self.cluster.process.metrics;
+        failure
+            .map_or(&metrics.logins, |_| &metrics.logins_refused)
+            .inc();
+    }
+
+    pub(super) fn client_session(
+        &self,
+        principal: Principal,
+        addr: SocketAddr,
+        credential: Credential,
+    ) -> Session {
+        let credential = watch::Sender::new(credential);
+        self.session(principal, Some(Login { addr, credential }))
     }
 
     fn session(&self, principal: Principal, login: Option<Login>) -> Session {

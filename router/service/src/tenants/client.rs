@@ -2,6 +2,7 @@
 //!
 //! Each look-up checks the ACLs first, so a refusal does not reveal whether a topic exists.
 
+use super::credential::Credential;
 use super::meter::Meter;
 use super::pools::Pools;
 use super::quotas::Traffic;
@@ -12,11 +13,13 @@ use crate::process::busy::Activity;
 use seamlog_service::audit::Source;
 use seamlog_transport::pool::{BarWatch, Share};
 use seamlog_wire::access::{Principal, Resource};
-use seamlog_wire::policy::{AccessDecision, Operation, Policy, User};
+use seamlog_wire::policy::{AccessDecision, CertificateNames, Operation, Policy};
 use seamlog_wire::{ErrorCode, ProducerId, RangeId, WireError};
+use std::mem::discriminant;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, timeout_at};
 
 /// The most admin calls and unsent answers of one session, so that it cannot keep others waiting.
 const ADMIN_CALLS_PER_SESSION: usize = 16;
@@ -24,8 +27,7 @@ const ADMIN_CALLS_PER_SESSION: usize = 16;
 /// How a client got its session.
 pub(crate) struct Login {
     pub addr: SocketAddr,
-    /// The verifiers that the client's password matched. `None` if it gave no password.
-    pub user: Option<User>,
+    pub credential: watch::Sender<Credential>,
 }
 
 /// One client's rights, and the quotas and memory limits that its work counts against. Cheap to
@@ -64,6 +66,11 @@ impl Client {
 
     pub fn principal(&self) -> &Principal {
         &self.principal
+    }
+
+    /// Returns how the cluster's ACLs name certificates.
+    pub fn certificate_names(&self) -> CertificateNames {
+        self.tenants.access.policy().certificate_names()
     }
 
     /// Decides whether the client may do `operation` on `resource`, and audits a refusal.
@@ -137,11 +144,22 @@ impl Client {
         tokio::select! {
             biased;
             error = access.until_fails(|| self.check_login()) => error,
+            error = access.until_fails(|| self.check_name()) => error,
             error = self.until_evicted() => error,
         }
     }
 
-    /// Fails if the client's user was deleted, or has another password now. Also fails while the
+    /// Fails once the ACLs name the client's certificate in another way. Its quotas and the audit
+    /// need a new session then.
+    fn check_name(&self) -> Result<(), WireError> {
+        if *self.tenants.access.policy().user_of(&self.principal) == self.principal.user {
+            return Ok(());
+        }
+        let why = "the cluster names certificates in another way now; connect again";
+        Err(WireError::retry(ErrorCode::Unavailable, why))
+    }
+
+    /// Fails if the client's password or the key of its token no longer holds. Also fails while the
     /// router cannot know that, because its ACLs are too old.
     pub(crate) fn check_login(&self) -> Result<(), WireError> {
         self.check_login_in(&self.tenants.access.policy())
@@ -149,17 +167,90 @@ impl Client {
 
     fn check_login_in(&self, policy: &Policy) -> Result<(), WireError> {
         self.tenants.access.check_age()?;
-        let user = self.login.as_ref().and_then(|login| login.user.as_ref());
-        if user.is_none_or(|user| policy.user(&user.name) == Some(user)) {
+        let Some(login) = &self.login else {
             return Ok(());
+        };
+        let is_published = |key| self.tenants.issuer.iter().any(|it| it.publishes(key));
+        let (what, retryable) = match &*login.credential.borrow() {
+            Credential::Password(user) if policy.user(&user.name) != Some(user) => {
+                ("was deleted or has a new password", false)
+            }
+            // The client may well have a token under the provider's next key.
+            Credential::Token { key, .. } if !is_published(key) => (
+                "has a token under a key that its provider has withdrawn",
+                true,
+            ),
+            Credential::Token { .. } if policy.user(&self.principal.name).is_some() => {
+                ("is a user with a password now", false)
+            }
+            Credential::Connection | Credential::Password(_) | Credential::Token { .. } => {
+                return Ok(());
+            }
+        };
+        let why = self.lose_access(what);
+        Err(match retryable {
+            true => WireError::retry(ErrorCode::Unavailable, why),
+            false => WireError::refused(ErrorCode::NotAuthorized, why),
+        })
+    }
+
+    /// Audits that the client `what`, and so must leave. Returns the sentence for the client.
+    fn lose_access(&self, what: &str) -> String {
+        let why = format!("{} {what}; log in again", self.principal.user);
+        let audit = &self.tenants.access.audit;
+        audit.refusal(self.source(), "stay logged in", &why, true);
+        why
+    }
+
+    /// Returns whether the client has shown a password or a token.
+    pub fn has_logged_in(&self) -> bool {
+        let credential = self.login.as_ref().map(|it| it.credential.borrow());
+        credential.is_some_and(|it| !matches!(*it, Credential::Connection))
+    }
+
+    /// Replaces the credential and returns true, if `new` is of the same kind.
+    pub(crate) fn renew(&self, new: Credential) -> bool {
+        let replace = |old: &mut Credential| {
+            let is_like = discriminant(old) == discriminant(&new);
+            if is_like {
+                *old = new;
+            }
+            is_like
+        };
+        let login = self.login.as_ref();
+        login.is_some_and(|it| it.credential.send_if_modified(replace))
+    }
+
+    /// Returns within how many milliseconds the client must show a token again, if it has one.
+    pub fn lifetime_ms(&self) -> Option<u64> {
+        let term = self.login.as_ref()?.credential.borrow().term()?;
+        Some(term.lifetime_ms())
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        Some(self.login.as_ref()?.credential.borrow().term()?.deadline)
+    }
+
+    /// Returns whether the client's token has expired. The listener must then move no record, and
+    /// take no request but a renewal.
+    pub fn is_expired(&self) -> bool {
+        self.deadline().is_some_and(|at| at <= Instant::now())
+    }
+
+    /// Waits until [`Self::is_expired`]. Cancel safe.
+    pub async fn until_expired(&self) {
+        let Some(login) = self.login.as_ref().filter(|_| self.deadline().is_some()) else {
+            return std::future::pending().await;
+        };
+        let mut renewals = login.credential.subscribe();
+        while let Some(at) = self.deadline().filter(|at| *at > Instant::now()) {
+            let _ = timeout_at(at, renewals.changed()).await;
         }
-        let who = &self.principal.user;
-        let why = format!("{who} was deleted or has a new password; log in again");
-        self.tenants
-            .access
-            .audit
-            .refusal(self.source(), "stay logged in", &why, true);
-        Err(WireError::refused(ErrorCode::NotAuthorized, why))
+    }
+
+    /// Audits that the listener closes the connection of an expired token, and returns why.
+    pub fn end_expired(&self) -> String {
+        self.lose_access("has not shown a new token before the last one expired")
     }
 
     /// Returns a client with this one's rights, whose work and memory count against `payer`.

@@ -10,7 +10,7 @@ use crate::cluster::metadata::MetadataCache;
 use crate::cluster::range_name::RangeName;
 use seamlog_transport::pool::Share;
 use seamlog_wire::access::Resource;
-use seamlog_wire::policy::{Mode, Operation};
+use seamlog_wire::policy::{CertificateNames, Mode, Operation};
 use seamlog_wire::topic::is_internal;
 use seamlog_wire::{ErrorCode, ProducerId, RangeId, WireError};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,7 +31,8 @@ impl Client {
             operation,
             topic,
             checked_in: AtomicU64::new(revision),
-            own_id: ProducerId::of_principal(&self.principal.user, 0),
+            own_ids: [CertificateNames::CommonName, CertificateNames::Subject]
+                .map(|names| ProducerId::of_principal(self.principal.user_by(names), 0)),
             tolerates_ids_in: AtomicU64::new(0),
         };
         Ok((range, grant))
@@ -44,8 +45,9 @@ pub struct Grant {
     topic: String,
     /// The revision in which the policy last allowed the operation.
     checked_in: AtomicU64,
-    /// One of the producer ids of the client's principal.
-    own_id: ProducerId,
+    /// A producer id for each name of the client, because a producer keeps its id when the cluster
+    /// changes how it names certificates.
+    own_ids: [ProducerId; 2],
     /// The revision in which the ACL mode last tolerated other principals' producer ids, or 0.
     tolerates_ids_in: AtomicU64,
 }
@@ -113,7 +115,7 @@ impl Grant {
     /// Refuses the producer id of another principal, in the mode `enforce`. A primary would take
     /// that producer's next batch for a retry, acknowledge it, and drop it.
     pub fn check_producer(&self, id: ProducerId) -> Result<(), WireError> {
-        if id.has_owner_of(self.own_id) {
+        if self.own_ids.iter().any(|own| id.has_owner_of(*own)) {
             return Ok(());
         }
         self.once_per_revision(&self.tolerates_ids_in, || self.check_foreign_id())

@@ -5,8 +5,10 @@
 pub mod access_report;
 pub mod charges;
 pub mod client;
+pub mod credential;
 mod eviction;
 pub mod grant;
+pub mod issuer;
 pub mod meter;
 pub mod policy_age;
 mod policy_cache;

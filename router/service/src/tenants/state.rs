@@ -1,6 +1,7 @@
 //! What a router keeps about all principals: their rights, their rates and their memory.
 
 use super::eviction;
+use super::issuer::Issuer;
 use super::policy_cache::PolicyCache;
 use super::pools::Pools;
 use crate::process::state::Process;
@@ -15,13 +16,16 @@ pub struct Tenants {
     pub(super) process: Arc<Process>,
     pub(super) pools: Pools,
     pub access: PolicyCache,
+    /// `None` if the router takes no tokens.
+    pub issuer: Option<Arc<Issuer>>,
 }
 
 impl Tenants {
-    pub fn new(process: Arc<Process>, registry: &Registry) -> Self {
+    pub fn new(process: Arc<Process>, issuer: Option<Issuer>, registry: &Registry) -> Self {
         Tenants {
             pools: Pools::new(&process.limits, registry),
             access: PolicyCache::new(&process.limits),
+            issuer: issuer.map(Arc::new),
             process,
         }
     }

@@ -48,6 +48,15 @@ impl World {
         self.kafka_with(Arc::new(config)).await
     }
 
+    /// Connects to the further listener `name` with TLS, and shows the certificate of `tls`.
+    pub async fn kafka_at(&self, name: &str, tls: &TlsMaterial) -> KafkaClient {
+        drop(self.kafka_tcp().await);
+        let tcp = TcpStream::connect(self.server.kafka_listener_addr(name).unwrap()).await;
+        let name = ServerName::try_from("localhost").unwrap();
+        let stream = TlsConnector::from(tls.grpc_client()).connect(name, tcp.unwrap());
+        KafkaClient::new(Box::new(stream.await.unwrap()))
+    }
+
     /// Returns the settings of a client that has only TLS 1.2.
     pub fn tls_1_2(&self, tls: &TlsMaterial) -> Arc<ClientConfig> {
         let config =

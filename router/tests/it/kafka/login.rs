@@ -32,8 +32,11 @@ async fn start() -> World {
     world
 }
 
-async fn choose(world: &World, mechanism: &'static str, version: i16) -> KafkaClient {
-    let mut client = world.kafka_stranger().await;
+pub async fn choose(world: &World, mechanism: &'static str, version: i16) -> KafkaClient {
+    choose_on(world.kafka_stranger().await, mechanism, version).await
+}
+
+async fn choose_on(mut client: KafkaClient, mechanism: &'static str, version: i16) -> KafkaClient {
     client.call(3, &ApiVersionsRequest::default()).await;
     let handshake = SaslHandshakeRequest::default().with_mechanism(mechanism.into());
     assert_eq!(client.call(version, &handshake).await.error_code, 0);
@@ -41,7 +44,7 @@ async fn choose(world: &World, mechanism: &'static str, version: i16) -> KafkaCl
 }
 
 /// Returns the router's next message, or the reason for which it has closed the connection.
-async fn say(client: &mut KafkaClient, message: &str) -> Result<String, String> {
+pub async fn say(client: &mut KafkaClient, message: &str) -> Result<String, String> {
     let request = SaslAuthenticateRequest::default().with_auth_bytes(message.to_owned().into());
     let answer = client.call(2, &request).await;
     if answer.error_code == 0 {
@@ -52,7 +55,7 @@ async fn say(client: &mut KafkaClient, message: &str) -> Result<String, String> 
     Err(answer.error_message.unwrap().to_string())
 }
 
-async fn plain(world: &World, user: &str, password: &str) -> Result<KafkaClient, String> {
+pub async fn plain(world: &World, user: &str, password: &str) -> Result<KafkaClient, String> {
     let mut client = choose(world, "PLAIN", 1).await;
     say(&mut client, &format!("\0{user}\0{password}")).await?;
     Ok(client)
@@ -84,7 +87,7 @@ async fn scram(world: &World, user: &str, password: &str) -> Result<KafkaClient,
     Ok(client)
 }
 
-async fn sees_topic(mut client: KafkaClient) -> bool {
+pub async fn sees_topic(mut client: KafkaClient) -> bool {
     let all = MetadataRequest::default().with_topics(None);
     !client.call(12, &all).await.topics.is_empty()
 }
@@ -190,4 +193,21 @@ async fn tls_1_2_admits_a_certificate_and_resumes_no_session() {
     for _ in 0..2 {
         assert!(sees_topic(world.kafka_with(config.clone()).await).await);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_login_wins_over_a_certificate_but_only_as_the_first_request() {
+    let world = start().await;
+    let host = tls(&world.ca, "host", Role::Client);
+    let mut both = choose_on(world.kafka_tls(&host).await, "PLAIN", 1).await;
+    say(&mut both, "\0ann\0secret").await.unwrap();
+    assert!(sees_topic(both).await);
+    let mut guessing = choose_on(world.kafka_tls(&host).await, "PLAIN", 1).await;
+    assert!(say(&mut guessing, "\0ann\0guess").await.is_err());
+
+    let mut late = world.kafka_tls(&host).await;
+    late.call(12, &MetadataRequest::default()).await;
+    let handshake = SaslHandshakeRequest::default().with_mechanism("PLAIN".into());
+    assert_eq!(late.call(1, &handshake).await.error_code, 34);
+    assert!(!sees_topic(late).await);
 }

@@ -30,6 +30,7 @@ fn router(id: u32) -> RouterView {
         addr: "127.0.0.1:9".to_owned(),
         kafka_host: "127.0.0.1".to_owned(),
         kafka_port: 9,
+        listeners: Vec::new(),
     }
 }
 

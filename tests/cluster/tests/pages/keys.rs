@@ -24,14 +24,24 @@ const STABLE: &[(&str, &str)] = &[
          access.max_age_ms",
     ),
     (
+        "Logins",
+        "logins [oidc] oidc.issuer oidc.audience oidc.name_claims oidc.prefix oidc.clock_skew_ms \
+         oidc.ca_file oidc.keys_file [login] login.user login.password login.password_file \
+         login.token login.token_file login.issuer login.client_id login.client_secret \
+         login.client_secret_file login.scope login.ca_file",
+    ),
+    (
         "Resources and waits",
         "limits.memory_bytes limits.threads limits.repair_bytes_per_s limits.old_read_bytes_per_s \
          repair.away_ms balance bucket.keep_ms quic.max_mtu request_timeout_ms",
     ),
     (
         "The Kafka listener",
-        "[kafka] kafka.listen kafka.advertise kafka.auth kafka.auto_create kafka.replicas \
-         kafka.session_timeout_ms [kafka.tls] kafka.tls.cert kafka.tls.key",
+        "[kafka] kafka.listen kafka.advertise kafka.auth kafka.logins kafka.auto_create \
+         kafka.replicas kafka.session_timeout_ms [kafka.tls] kafka.tls.cert kafka.tls.key \
+         [kafka.listeners.NAME] kafka.listeners.NAME.listen kafka.listeners.NAME.advertise \
+         kafka.listeners.NAME.auth kafka.listeners.NAME.logins [kafka.listeners.NAME.tls] \
+         kafka.listeners.NAME.tls.cert kafka.listeners.NAME.tls.key",
     ),
     (
         "The log in etcd",

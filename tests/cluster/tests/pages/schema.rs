@@ -54,8 +54,9 @@ impl Schemas {
         );
         let mut fields = Vec::new();
         for name in names {
-            let path = format!("{prefix}{name}");
             let property = &table["properties"][name];
+            let is_map = property["additionalProperties"].is_object();
+            let path = format!("{prefix}{name}{}", if is_map { ".NAME" } else { "" });
             let Some(comment) = property["description"].as_str() else {
                 panic!("{path} needs a doc comment");
             };
@@ -82,9 +83,15 @@ impl Schemas {
         fields
     }
 
-    /// Returns the pointer to the struct that a field holds directly, in a list or in an option.
+    /// Returns the pointer to the struct that a field holds directly, in a list, in a map or in an
+    /// option.
     fn inner_struct<'a>(&self, property: &'a Value) -> Option<&'a str> {
-        let places = [property, &property["items"], &property["anyOf"][0]];
+        let places = [
+            property,
+            &property["items"],
+            &property["additionalProperties"],
+            &property["anyOf"][0],
+        ];
         let reference = places.into_iter().find_map(|it| it["$ref"].as_str())?;
         let at = reference.strip_prefix('#')?;
         self.read.pointer(at)?.get("properties").map(|_| at)

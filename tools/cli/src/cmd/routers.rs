@@ -96,6 +96,7 @@ impl Row<'_> {
             "addr": self.addr(),
             "kafka_host": broker.map(|it| &it.kafka_host),
             "kafka_port": broker.map(|it| it.kafka_port),
+            "kafka_listeners": broker.map(|it| &it.listeners),
             "zone": load.map(|it| &it.zone),
             "write_bytes_per_s": load.map(|it| it.write_bytes_per_s),
             "read_bytes_per_s": load.map(|it| it.read_bytes_per_s),
@@ -113,10 +114,16 @@ impl Row<'_> {
             or_dash(load.map(|it| bytes_rough(it.read_bytes_per_s) + "/s")),
             or_dash(load.map(|it| it.busy_connections)),
             or_dash(broker.map(|it| it.id)),
-            or_dash(broker.map(RouterView::kafka_addr)),
+            or_dash(broker.map(kafka_addrs)),
             or_dash(self.addr()),
         ]
     }
+}
+
+fn kafka_addrs(router: &RouterView) -> String {
+    let further = router.listeners.iter();
+    let further = further.map(|it| format!(" {}={}", it.name, it.addr()));
+    router.kafka_addr() + &String::from_iter(further)
 }
 
 fn print(routers: &[Row<'_>], out: &mut Out) -> Result<()> {

@@ -1,13 +1,14 @@
-//! Warns if ACLs have no effect, or if metad's members disagree about the admins.
+//! Warns if ACLs have no effect, if metad's members disagree about the admins, or if routers do not
+//! reach their identity provider.
 
 use super::Finding;
-use seamlog::unstable::Status;
+use seamlog::unstable::{RouterLoad, Status};
 use seamlog_wire::codec::OLDEST_LEVEL;
 use seamlog_wire::finding::FindingCode::{
-    AclsNotEnforced, AdminsMisconfigured, PrincipalUnmatchable,
+    AclsNotEnforced, AdminsMisconfigured, IssuerFailing, PrincipalUnmatchable, TokensRefused,
 };
 use seamlog_wire::policy::Mode;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub fn findings<'a>(members: impl Iterator<Item = &'a Status>) -> Vec<Finding> {
     let (mut modes, mut lists) = (BTreeSet::new(), BTreeSet::new());
@@ -51,6 +52,64 @@ pub fn findings<'a>(members: impl Iterator<Item = &'a Status>) -> Vec<Finding> {
         add(AdminsMisconfigured, "the cluster has no admin", remedy);
     }
     found
+}
+
+/// Returns a finding for each identity provider whose keys some routers do not get.
+pub fn issuer_findings(routers: &[RouterLoad]) -> Vec<Finding> {
+    let mut failing = BTreeMap::<_, Vec<_>>::new();
+    for router in routers {
+        if let Some(failure) = &router.issuer_failure {
+            let key = (&failure.issuer, failure.keys_left_s == 0);
+            failing
+                .entry(key)
+                .or_default()
+                .push((&router.name, failure));
+        }
+    }
+    let findings = failing.into_iter().map(|((issuer, has_no_keys), routers)| {
+        let names = Vec::from_iter(routers.iter().map(|it| it.0.as_str())).join(", ");
+        let left_s = routers.iter().map(|it| it.1.keys_left_s).min();
+        let (code, effect) = match (has_no_keys, left_s.unwrap_or_default() / 3_600) {
+            (true, _) => (TokensRefused, "no token logs in there".to_owned()),
+            (false, hours) => (
+                IssuerFailing,
+                format!("the old keys serve for {hours} h more"),
+            ),
+        };
+        let error = &routers[0].1.error;
+        let summary = format!("{names} cannot get the keys of {issuer} ({error}), and {effect}");
+        let remedy = "check the identity provider, the way to it, and [oidc] in router.toml";
+        Finding::new(code, summary, remedy)
+    });
+    findings.collect()
+}
+
+#[cfg(test)]
+#[test]
+fn a_failing_provider_is_named_once_and_is_critical_without_keys() {
+    let router = |name: &str, keys_left_s| RouterLoad {
+        name: name.to_owned(),
+        issuer_failure: Some(seamlog_wire::routers::IssuerFailure {
+            issuer: "https://id".to_owned(),
+            error: "down".to_owned(),
+            keys_left_s,
+        }),
+        ..RouterLoad::default()
+    };
+    let sound = RouterLoad::default();
+    let found = issuer_findings(&[
+        router("a", 7_200),
+        router("b", 9_000),
+        router("c", 0),
+        sound,
+    ]);
+    let codes = Vec::from_iter(found.iter().map(|it| it.code));
+    assert_eq!(codes, [IssuerFailing, TokensRefused]);
+    assert!(
+        found[0]
+            .summary
+            .starts_with("a, b cannot get the keys of https://id")
+    );
 }
 
 #[cfg(test)]

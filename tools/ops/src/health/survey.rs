@@ -188,6 +188,7 @@ impl Survey {
         found.extend(self.wrong_clocks.iter().map(WrongClock::finding));
         found.extend(self.releases.finding());
         found.extend(super::transactions::finding(&self.router_loads));
+        found.extend(super::access::issuer_findings(&self.router_loads));
         self.findings = arrange(found);
         self.state = self.judge();
         self.healthy = self.state == HealthState::Healthy;

@@ -1,21 +1,17 @@
 //! Dials a trace collector, with TLS if its address or the standard variables ask for that.
 
 use super::{Failure, setting};
-use hyper_util::rt::TokioIo;
-use rustls::{ClientConfig, RootCertStore};
+use crate::web::{self, Stream};
+use rustls::ClientConfig;
+use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
-use tokio_rustls::client::TlsStream;
-use tokio_util::either::Either;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 /// The default of `OTEL_EXPORTER_OTLP_TIMEOUT`.
 const TIMEOUT_MS: u64 = 10_000;
-
-type Stream = TokioIo<Either<TcpStream, TlsStream<TcpStream>>>;
 
 #[derive(Clone, Debug)]
 pub(super) struct Collector {
@@ -48,17 +44,7 @@ impl Collector {
     }
 
     pub async fn dial(self) -> Result<Stream, Failure> {
-        let host = self.uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        let default_port = if self.tls.is_some() { 443 } else { 80 };
-        let socket =
-            TcpStream::connect((host, self.uri.port_u16().unwrap_or(default_port))).await?;
-        socket.set_nodelay(true)?;
-        let Some(config) = self.tls else {
-            return Ok(TokioIo::new(Either::Left(socket)));
-        };
-        let name = ServerName::try_from(host.to_owned())?;
-        let stream = tokio_rustls::TlsConnector::from(config).connect(name, socket);
-        Ok(TokioIo::new(Either::Right(stream.await?)))
+        web::dial(&self.uri, self.tls).await
     }
 
     /// Returns a gRPC channel that dials at its first request, and again after a failure.
@@ -76,22 +62,15 @@ impl Collector {
 
 /// Trusts the CAs in `OTEL_EXPORTER_OTLP_CERTIFICATE`, or else those of the system.
 fn tls_config(alpn: &[u8]) -> Result<ClientConfig, Failure> {
-    let trusted = match setting("CERTIFICATE") {
-        Some(path) => certificates(&path)?,
-        None => rustls_native_certs::load_native_certs().certs,
-    };
-    let mut roots = RootCertStore::empty();
-    if roots.add_parsable_certificates(trusted).0 == 0 {
-        return Err("no CA is known; name its file in OTEL_EXPORTER_OTLP_CERTIFICATE".into());
-    }
-    let builder = ClientConfig::builder_with_provider(crate::crypto::provider_with_tls12())
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots);
+    let ca_file = setting("CERTIFICATE");
+    let ca_file = ca_file.as_deref().map(Path::new);
+    let builder = web::trusting(ca_file, "OTEL_EXPORTER_OTLP_CERTIFICATE")?;
     let mut config = match (setting("CLIENT_CERTIFICATE"), setting("CLIENT_KEY")) {
         (None, None) => builder.with_no_client_auth(),
         (Some(chain), Some(path)) => {
-            let key = PrivateKeyDer::from_pem_file(&path).map_err(unreadable(&path))?;
-            builder.with_client_auth_cert(certificates(&chain)?, key)?
+            let key = PrivateKeyDer::from_pem_file(&path);
+            let key = key.map_err(|why| format!("cannot read {path}: {why}"))?;
+            builder.with_client_auth_cert(web::certificates(chain.as_ref())?, key)?
         }
         (Some(_), None) | (None, Some(_)) => {
             return Err("set both OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE and _CLIENT_KEY".into());
@@ -99,13 +78,4 @@ fn tls_config(alpn: &[u8]) -> Result<ClientConfig, Failure> {
     };
     config.alpn_protocols = vec![alpn.to_vec()];
     Ok(config)
-}
-
-fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
-    all.map_err(unreadable(path))
-}
-
-fn unreadable(path: &str) -> impl Fn(rustls_pki_types::pem::Error) -> String {
-    move |why| format!("cannot read {path}: {why}")
 }

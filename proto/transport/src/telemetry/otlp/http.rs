@@ -2,11 +2,10 @@
 
 use super::Failure;
 use super::collector::Collector;
+use crate::web;
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
 use opentelemetry_http::{HttpClient, Request, Response};
 use tokio::runtime::Handle;
-use tokio_util::task::AbortOnDropHandle;
 
 /// The most bytes of an answer.
 const ANSWER_BYTES: usize = 64 << 10;
@@ -36,19 +35,11 @@ impl HttpClient for Client {
 }
 
 async fn post(collector: Collector, request: Request<Bytes>) -> Result<Response<Bytes>, Failure> {
-    let mut request = request.map(Full::new);
-    let uri = std::mem::take(request.uri_mut()).into_parts();
-    *request.uri_mut() = uri.path_and_query.map(Into::into).unwrap_or_default();
-    let host = uri.authority.as_ref().map_or("", |it| it.as_str());
-    request.headers_mut().insert("host", host.parse()?);
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(collector.dial().await?).await?;
-    let _connection = AbortOnDropHandle::new(Handle::current().spawn(connection));
-    let (head, body) = sender.send_request(request).await?.into_parts();
-    let kind = head.headers.get("content-type");
-    if head.status.is_success() && kind.is_some_and(|it| it.as_bytes().starts_with(b"text/html")) {
+    let answer = web::exchange(collector.dial().await?, request, ANSWER_BYTES).await?;
+    let kind = answer.headers().get("content-type");
+    let is_page = kind.is_some_and(|it| it.as_bytes().starts_with(b"text/html"));
+    if answer.status().is_success() && is_page {
         return Err("a web page has answered in place of a collector".into());
     }
-    let body = Limited::new(body, ANSWER_BYTES).collect().await?;
-    Ok(Response::from_parts(head, body.to_bytes()))
+    Ok(answer)
 }

@@ -10,6 +10,7 @@ mod queue;
 pub use queue::{SpanCounts, span_counts};
 
 use super::init::set;
+use crate::web::Failure;
 use collector::Collector;
 use opentelemetry::KeyValue;
 use opentelemetry::trace::TracerProvider;
@@ -22,8 +23,6 @@ use std::time::Duration;
 use tracing_subscriber::{Layer, Registry};
 
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
-
-type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// A running export. Dropping it sends the remaining spans, and blocks meanwhile.
 pub(super) struct Export(SdkTracerProvider);

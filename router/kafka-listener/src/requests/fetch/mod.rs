@@ -107,6 +107,12 @@ impl Fetches {
         if session.stop().is_cancelled() {
             fetcher.fail(ResponseError::NotLeaderOrFollower);
         }
+        // Its client renews only before its next request, which must find the connection open.
+        if session.is_expired() {
+            *fetcher = Fetcher::default();
+            self.held.resize(0);
+            return FetchAnswer(Answer::without_session(&fetch));
+        }
         let pause_ms = self.meter.pause_ms();
         let delay = if pause_ms > 0 {
             Delay::Quota
@@ -121,7 +127,7 @@ impl Fetches {
         FetchAnswer(answer)
     }
 
-    /// Waits until `fetch` is due or the router stops.
+    /// Waits until `fetch` is due, the router stops or the client's token expires.
     async fn until_due(
         &self,
         session: &Session,
@@ -130,6 +136,7 @@ impl Fetches {
     ) {
         let clock = session.clock();
         let mut stop = pin!(session.stop().cancelled());
+        let mut expiry = pin!(session.until_expired());
         loop {
             let due = fetcher.due(fetch);
             if due <= clock.now() {
@@ -138,6 +145,7 @@ impl Fetches {
             tokio::select! {
                 biased;
                 () = &mut stop => return,
+                () = &mut expiry => return,
                 () = self.news.notified() => {}
                 () = sleep_until(clock.instant(due)) => return,
             }

@@ -36,7 +36,8 @@ pub async fn create(cx: &Context, request: CreateAclsRequest) -> CreateAclsRespo
     let admitted = admit_changes(&cx.session, request.creations.len());
     let acls = Vec::from_iter(request.creations.iter().map(|acl| {
         admitted.clone()?;
-        acls::acl_of(acl).map_err(|why| Refusal::new(InvalidRequest, why))
+        acls::acl_of(acl, cx.session.certificate_names())
+            .map_err(|why| Refusal::new(InvalidRequest, why))
     }));
     let changes = Vec::from_iter(acls.iter().flatten().cloned().map(PolicyChange::AddAcl));
     let added = commit(&cx.session, changes, LIMIT).await;

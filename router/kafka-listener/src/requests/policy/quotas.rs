@@ -35,7 +35,8 @@ pub async fn alter(
     let admitted = admit_changes(session, request.entries.len());
     let checked = Vec::from_iter(request.entries.iter().map(|entry| {
         admitted.clone()?;
-        quotas::changes(entry).map_err(|why| Refusal::new(InvalidRequest, why))
+        quotas::changes(entry, session.certificate_names())
+            .map_err(|why| Refusal::new(InvalidRequest, why))
     }));
     let mut changes = Vec::from_iter(checked.iter().flatten().flatten().cloned());
     if request.validate_only {

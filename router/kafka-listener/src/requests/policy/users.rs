@@ -135,7 +135,7 @@ fn changes(session: &Session, name: &str, edits: &[Edit]) -> Result<Vec<PolicyCh
         let is_hashed = new
             .iter()
             .all(|it| it.salted_password.len() == hash.bytes());
-        if !is_hashed || change.check().is_err() {
+        if !is_hashed || change.check(session.certificate_names()).is_err() {
             let why = "salt the password with 1 to 64 bytes, in 4,096 to 16,384 iterations";
             return Err(Refusal::new(UnacceptableCredential, why));
         }

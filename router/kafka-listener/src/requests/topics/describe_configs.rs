@@ -62,14 +62,17 @@ fn entries(cx: &Context, kind: i8, name: &str) -> Result<Vec<Entry>, Refusal> {
             Ok(all)
         }
         BROKER_RESOURCE if name == own.id.to_string() => {
-            let protocol = if session.principal().password_user().is_some() {
+            let protocol = if session.has_logged_in() {
                 "SASL_SSL"
-            } else if kafka.uses_tls() {
+            } else if cx.listener.acceptor.is_some() {
                 "SSL"
             } else {
                 "PLAINTEXT"
             };
-            let listener = format!("{protocol}://{}", own.kafka_addr());
+            let name = cx.listener.name.as_ref();
+            let further = own.listeners.iter().find(|it| Some(&it.name) == name);
+            let addr = further.map_or_else(|| own.kafka_addr(), |it| it.addr());
+            let listener = format!("{protocol}://{addr}");
             let mut all = configs::of_broker(own.id, listener, kafka.auto_create);
             all.extend(configs::of_cluster(&new_topic(cx), cluster));
             Ok(all)

@@ -57,7 +57,8 @@ Examples:
 
 #[derive(Debug, Args)]
 pub struct Acls {
-    /// User:CN=NAME for a certificate, User:NAME for a password, or User:* for everybody.
+    /// User:CN=NAME for a certificate, User:NAME for a password, User:oidc:NAME for a token, or
+    /// User:* for everybody. `seam access whoami` prints a client's own.
     #[arg(long)]
     principal: String,
     /// read, write, create, delete, alter, describe, describe-configs, alter-configs or all, with
@@ -222,7 +223,8 @@ pub async fn warn_of_unknown_user(admin: &Operator, principal: &str) -> Result<(
         && !admin.list_users().await?.iter().any(|user| user == name)
     {
         warn(&[format!(
-            "there is no user {name}; for a certificate, write User:CN={name}"
+            "there is no user {name}; for a certificate, write User:CN={name}, and for a token add \
+             the routers' oidc.prefix"
         )]);
     }
     Ok(())

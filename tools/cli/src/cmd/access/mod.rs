@@ -2,6 +2,7 @@
 
 mod acl;
 mod issue;
+mod names;
 mod user;
 
 pub use acl::{AclCommand, warn_of_unknown_user};
@@ -30,14 +31,23 @@ pub enum AccessCommand {
     /// Serve what no ACL allows, and only log it.
     #[command(after_help = "Example:\n  seam access warn")]
     Warn(Consent),
+    /// Print the principal that the ACLs know this client by, or a certificate.
+    Whoami(names::Whoami),
+    /// Name certificates by their whole subject, as Kafka does, or by their common name.
+    CertificateNames(names::Switch),
 }
 
 impl AccessCommand {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
+        if let AccessCommand::Whoami(whoami) = self {
+            return whoami.run(global, out).await;
+        }
         let admin = session::admin(global).await?;
         let info = admin.describe_access().await?;
         let mode = match self {
             AccessCommand::Issue(issue) => return issue.run(global, &admin, &info, out).await,
+            AccessCommand::Whoami(_) => unreachable!("it needs no admin, and has run"),
+            AccessCommand::CertificateNames(it) => return it.run(&admin, &info, out).await,
             AccessCommand::Status => return print(&info, out),
             AccessCommand::Enforce(consent) => {
                 if info.mode == Mode::Warn && !info.would_refuse.is_empty() {
@@ -87,6 +97,10 @@ fn print(info: &AccessInfo, out: &mut Out) -> Result<()> {
         format!("admins  {}", spaced(&info.admins)),
         format!("ACLs    {}", info.acls),
         format!("users   {}", info.users),
+        format!(
+            "certificates are named by their {}",
+            names::words(info.certificate_names)
+        ),
     ];
     lines.extend(refusals(info));
     if out.is_json() {
