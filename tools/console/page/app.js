@@ -5,7 +5,8 @@ import { Cluster, VERDICTS, useCluster } from './cluster.js';
 import { link } from './format.js';
 import { Group, Groups } from './groups.js';
 import { html, render, useEffect, useState } from './libraries.js';
-import { Empty, Notice, State } from './parts.js';
+import { Locked, finishLogin, logOut } from './login.js';
+import { Empty, State } from './parts.js';
 import { Records } from './records.js';
 import { Roll } from './roll.js';
 import { Topic } from './topic.js';
@@ -76,6 +77,9 @@ function App() {
       ${session.read_only && html`<span class="tag">read-only</span>`}
       ${(cluster.value || cluster.trouble)
         && html`<a href="#/"><${State} tone=${tone}>${verdict}<//></a>`}
+      ${session.person && html`
+        <span class="muted" title=${session.person.principal}>${session.person.name}</span>
+        <button onClick=${logOut}>Log out</button>`}
       <button class="theme" aria-label="Switch between light and dark" onClick=${switchTheme} />
     </header>
     <main class="stack" tabindex="-1">
@@ -93,25 +97,6 @@ function Toast() {
     return () => clearTimeout(timer);
   }, [event]);
   return html`<div role="status">${event && html`<p class="toast">${event.detail}</p>`}</div>`;
-}
-
-function Locked({ why }) {
-  const unlock = (event) => {
-    event.preventDefault();
-    start(event.target.token.value.split('token=').pop().trim());
-    event.target.reset();
-  };
-  return html`
-    <main class="locked">
-      <form class="card stack" onSubmit=${unlock}>
-        <h1>The console needs its token</h1>
-        <p class="muted">Open the address that <code>seam console</code> printed, or paste the
-          ${' '}token. For a local cluster, <code>seam dev status</code> prints the address.</p>
-        <${Notice} text=${why} />
-        <input name="token" type="password" aria-label="Token" required autofocus />
-        <button class="primary">Open</button>
-      </form>
-    </main>`;
 }
 
 function focusFilter(event) {
@@ -139,24 +124,27 @@ function switchTheme() {
 const show = (page) => render(page, document.getElementById('app'));
 
 /** Opens the console. An `offered` token replaces the stored one only if it works. */
-async function start(offered) {
-  let why;
+async function start(offered, why) {
   for (const token of [offered, localStorage.getItem('token')].filter(Boolean)) {
     try {
       Object.assign(session, await (await request('session', { token })).json());
       localStorage.setItem('token', token);
       return show(html`<${App} />`);
     } catch (error) {
-      why = error.message;
+      why ??= error.message;
     }
   }
-  show(html`<${Locked} why=${why} />`);
+  show(html`<${Locked} why=${why} open=${start} />`);
 }
 
-// The token leaves the address, so that a shared link does not carry it.
-const token = new URLSearchParams(location.search).get('token');
-if (token) history.replaceState(null, '', location.pathname + location.hash);
 systemIsDark.addEventListener('change', applyTheme);
-addEventListener('locked', () => show(html`<${Locked} />`));
+addEventListener('locked', () => show(html`<${Locked} open=${start} />`));
 applyTheme();
-start(token);
+const query = new URLSearchParams(location.search);
+if (query.has('state')) {
+  finishLogin(query).then(start, (error) => start(undefined, error.message));
+} else {
+  // The token leaves the address, so that a shared link does not carry it.
+  if (query.has('token')) history.replaceState(null, '', location.pathname + location.hash);
+  start(query.get('token'));
+}

@@ -20,6 +20,7 @@ const MAX_FINDINGS: usize = 20;
 pub async fn session(console: Shared) -> Json<Value> {
     Json(json!({
         "version": env!("CARGO_PKG_VERSION"),
+        "person": console.person,
         "read_only": console.options.read_only,
         "trace_url": console.options.trace_url,
         "span": MAX_SPAN,

@@ -1,27 +1,27 @@
 //! Decides which HTTP requests the console serves.
 //!
 //! The check of `Host` stops a site that points its own name at this address. The check of `Origin`
-//! stops the scripts of other sites, and the token stops everybody else who reaches the port. The
-//! token is not a cookie, because a browser sends a host's cookies to all its ports.
+//! stops the scripts of other sites, and a token or a session's key stops everybody else who
+//! reaches the port. Neither is a cookie, because a browser sends a host's cookies to all its
+//! ports.
 
 use crate::console::{Options, StartError};
 use crate::failure::Failure;
 use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderName, StatusCode};
+use axum::http::{HeaderMap, HeaderName, StatusCode, Uri};
 use std::net::IpAddr;
 use std::path::Path;
 use subtle::ConstantTimeEq;
 
 pub struct Guard {
-    pub token: String,
     /// The names that a browser may use, in lower case and without ports.
     hosts: Vec<String>,
 }
 
 impl Guard {
-    /// Reads the token from its file, or generates one.
-    pub fn new(options: &Options) -> Result<Guard, StartError> {
+    /// `url` is the address that the identity provider knows the console by.
+    pub fn new(options: &Options, url: Option<&str>) -> Result<Guard, StartError> {
         let mut hosts = Vec::from(["localhost", "127.0.0.1", "[::1]"].map(String::from));
         match options.listen.ip() {
             ip if ip.is_unspecified() => {}
@@ -32,11 +32,9 @@ impl Guard {
             let host = host_of(given).filter(|it| it.len() == given.len() && !it.contains('*'));
             hosts.push(host.ok_or_else(|| StartError::Host(given.clone()))?);
         }
-        let token = match &options.token_file {
-            Some(path) => read_token(path)?,
-            None => format!("{:032x}", rand::random::<u128>()),
-        };
-        Ok(Guard { token, hosts })
+        let named = url.and_then(|it| it.parse::<Uri>().ok()?.host().map(str::to_ascii_lowercase));
+        hosts.extend(named);
+        Ok(Guard { hosts })
     }
 
     /// Refuses a request for another host, or from another site. Any port passes, because
@@ -55,16 +53,31 @@ impl Guard {
         }
         Ok(())
     }
+}
 
-    pub fn check_token(&self, headers: &HeaderMap) -> Result<(), Failure> {
-        let given = text_of(headers, AUTHORIZATION).strip_prefix("Bearer ");
-        let given = given.unwrap_or_default().as_bytes();
-        if bool::from(given.ct_eq(self.token.as_bytes())) {
+/// The one token of a console without logins.
+pub struct SharedToken(pub String);
+
+impl SharedToken {
+    /// Reads the token from its file, or generates one.
+    pub fn new(file: Option<&Path>) -> Result<SharedToken, StartError> {
+        let drawn = || Ok(format!("{:032x}", rand::random::<u128>()));
+        file.map_or_else(drawn, read_token).map(SharedToken)
+    }
+
+    pub fn check(&self, headers: &HeaderMap) -> Result<(), Failure> {
+        if bool::from(bearer(headers).as_bytes().ct_eq(self.0.as_bytes())) {
             return Ok(());
         }
         let why = "the token is missing or wrong; open the address that `seam console` printed";
         Err(Failure::new(StatusCode::UNAUTHORIZED, why))
     }
+}
+
+/// Returns the token or the key that a request shows, or an empty text.
+pub fn bearer(headers: &HeaderMap) -> &str {
+    let given = text_of(headers, AUTHORIZATION).strip_prefix("Bearer ");
+    given.unwrap_or_default()
 }
 
 /// Returns a header's value; empty if it is missing or not ASCII.
@@ -94,13 +107,16 @@ mod tests {
     use super::*;
 
     fn allowing(host: &str) -> Result<Guard, StartError> {
-        Guard::new(&Options {
+        let options = Options {
             listen: "0.0.0.0:1".parse().expect("an address"),
             allowed_hosts: vec![host.to_owned()],
             token_file: None,
             read_only: false,
             trace_url: None,
-        })
+            oidc_file: None,
+            tls: None,
+        };
+        Guard::new(&options, None)
     }
 
     fn header(name: HeaderName, value: &str) -> HeaderMap {
@@ -136,11 +152,11 @@ mod tests {
 
     #[test]
     fn only_the_whole_token_passes() {
-        let guard = allowing("seam.example").expect("a guard");
-        let right = format!("Bearer {}", guard.token);
-        assert!(guard.check_token(&header(AUTHORIZATION, &right)).is_ok());
+        let token = SharedToken::new(None).expect("a token");
+        let right = format!("Bearer {}", token.0);
+        assert!(token.check(&header(AUTHORIZATION, &right)).is_ok());
         for wrong in ["", "Bearer ", &right[..right.len() - 1]] {
-            assert!(guard.check_token(&header(AUTHORIZATION, wrong)).is_err());
+            assert!(token.check(&header(AUTHORIZATION, wrong)).is_err());
         }
     }
 }

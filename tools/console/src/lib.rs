@@ -1,7 +1,8 @@
 //! The console: a page for the browser, and the JSON behind it (ADR 75). `seam console` runs it.
 //!
-//! It is an ordinary client with the rights of its client file, and it asks the cluster only while
-//! a page is open. The page's files are in `page/`, and the program contains them. The JSON serves
+//! It is an ordinary client with the rights of its client file, or of each person who has logged
+//! in. It asks the cluster only while a page is open.
+//! The page's files are in `page/`, and the program contains them. The JSON serves
 //! that page alone, so it may change with any release.
 
 mod actions;
@@ -10,11 +11,14 @@ mod console;
 mod failure;
 mod groups;
 mod guard;
+mod login;
+mod oidc;
 mod page;
+mod people;
 mod readings;
 mod records;
 mod server;
 mod topics;
 
-pub use console::{Options, StartError};
+pub use console::{Options, StartError, TlsFiles};
 pub use server::Server;

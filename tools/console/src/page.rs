@@ -17,8 +17,8 @@ static FILES: &[(&str, &str, &str)] = files! {
     "text/css; charset=utf-8": "style.css" "pictures.css" "vendor/uPlot.min.css";
     "text/javascript; charset=utf-8":
         "actions.js" "api.js" "app.js" "bucket.js" "chain.js" "chart.js" "cluster.js" "format.js"
-        "groups.js" "libraries.js" "parts.js" "record.js" "records.js" "roll.js" "topic.js"
-        "topics.js"
+        "groups.js" "libraries.js" "login.js" "parts.js" "record.js" "records.js" "roll.js"
+        "topic.js" "topics.js"
         "vendor/hooks.umd.js" "vendor/htm.umd.js" "vendor/preact.umd.js" "vendor/uPlot.iife.min.js";
 };
 

@@ -1,7 +1,10 @@
 //! Listens for browsers, and passes each request through the guard to its handler.
 
-use crate::console::{Console, Options, StartError};
-use crate::guard::Guard;
+use crate::console::{Console, Options, StartError, TlsFiles};
+use crate::guard::{Guard, SharedToken};
+use crate::login::{self, Users};
+use crate::oidc::Oidc;
+use crate::people::People;
 use crate::{actions, cluster, groups, page, records, topics};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
@@ -12,12 +15,17 @@ use axum::routing::{get, post};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use seamlog::ClientConfig;
+use seamlog::{Certificates, Client, ClientConfig, Login};
 use seamlog_transport::handshake_slots::HandshakeSlots;
+use seamlog_transport::tls::ClientCert;
+use seamlog_transport::{CertWatch, TlsError, TlsMaterial, TlsPaths};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_util::either::Either;
 
 /// The most open connections. One more closes the oldest of the IP address that has the most.
 const MAX_CONNECTIONS: usize = 256;
@@ -26,6 +34,9 @@ const MAX_HEAD_BYTES: usize = 64 << 10;
 /// The most bytes of a request's body. It fits a record of 1 MiB, even if JSON escapes each of the
 /// record's bytes with six characters.
 const MAX_BODY_BYTES: usize = 7 << 20;
+/// The same for a stranger, who can only log in.
+const MAX_LOGIN_BYTES: usize = 16 << 10;
+const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
 /// The pause after a failed accept, which usually means that no descriptor is left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -44,30 +55,51 @@ const HEADERS: [(&str, &str); 4] = [
 /// A console that has bound its port.
 pub struct Server {
     listener: TcpListener,
+    acceptor: Option<TlsAcceptor>,
+    users: Arc<Users>,
     routes: Router,
     url: String,
 }
 
 impl Server {
-    /// Checks `options` and takes the port. The cluster need not run.
+    /// Checks `options` and takes the port. The cluster and the identity provider need not run.
     pub async fn bind(config: &ClientConfig, options: Options) -> Result<Server, StartError> {
-        let guard = Guard::new(&options)?;
+        options.check()?;
+        let acceptor = options.tls.as_ref().map(acceptor).transpose()?;
+        let oidc = options.oidc_file.as_deref().map(Oidc::load).transpose()?;
+        let guard = Guard::new(&options, oidc.as_ref().map(|it| it.url.as_str()))?;
         let listen = options.listen;
-        let console = Console::new(config, options)?;
         let failed = |error| StartError::Listen(listen, error);
         let listener = TcpListener::bind(listen).await.map_err(failed)?;
         let mut addr = listener.local_addr().map_err(failed)?;
         if addr.ip().is_unspecified() {
             addr.set_ip(Ipv4Addr::LOCALHOST.into());
         }
-        let url = match console.options.token_file {
-            Some(_) => format!("http://{addr}/"),
-            None => format!("http://{addr}/?token={}", guard.token),
+        let (url, users) = if let Some(oidc) = oidc {
+            let url = oidc.url.clone();
+            if !listen.ip().is_loopback() && !url.starts_with("https://") {
+                return Err(StartError::NeedsHttps);
+            }
+            let people = People::new(oidc, without_credentials(config)?, options);
+            (url, Users::People(Box::new(people)))
+        } else {
+            let token = SharedToken::new(options.token_file.as_deref())?;
+            let scheme = acceptor.as_ref().map_or("http", |_| "https");
+            let url = match options.token_file {
+                Some(_) => format!("{scheme}://{addr}/"),
+                None => format!("{scheme}://{addr}/?token={}", token.0),
+            };
+            (
+                url,
+                Users::Shared(token, Console::new(config, options)?.into()),
+            )
         };
-        let routes = routes(console, Arc::new(guard));
+        let users = Arc::new(users);
         Ok(Server {
             listener,
-            routes,
+            acceptor,
+            routes: routes(users.clone(), Arc::new(guard)),
+            users,
             url,
         })
     }
@@ -80,8 +112,13 @@ impl Server {
 
     /// Accepts connections, and never returns.
     pub async fn run(self) {
-        let mut http = http1::Builder::new();
-        http.timer(TokioTimer::new()).max_buf_size(MAX_HEAD_BYTES);
+        match &*self.users {
+            Users::People(people) => drop(tokio::join!(people.sweep(), self.accept_all())),
+            Users::Shared(..) => self.accept_all().await,
+        }
+    }
+
+    async fn accept_all(&self) {
         let slots = HandshakeSlots::new(MAX_CONNECTIONS);
         loop {
             let Ok((tcp, peer)) = self.listener.accept().await else {
@@ -89,14 +126,60 @@ impl Server {
                 continue;
             };
             let _ = tcp.set_nodelay(true); // This fails only if the browser has left.
-            let service = TowerToHyperService::new(self.routes.clone());
-            let serving = http.serve_connection(TokioIo::new(tcp), service);
+            let serving = serve(tcp, self.acceptor.clone(), self.routes.clone());
             tokio::spawn(slots.enter(peer.ip()).hold(serving));
         }
     }
 }
 
-fn routes(console: Console, guard: Arc<Guard>) -> Router {
+/// Loads the certificate, and reloads it when its files change.
+fn acceptor(files: &TlsFiles) -> Result<TlsAcceptor, TlsError> {
+    // The console asks for no client's certificate, so it needs no CA, and its own stands in.
+    let paths = TlsPaths::new(files.cert.clone(), files.cert.clone(), files.key.clone());
+    let tls = TlsMaterial::load_foreign(&paths)?;
+    CertWatch::start(&tls, &paths);
+    Ok(tls.tcp_server(ClientCert::Unasked)?.into())
+}
+
+/// Keeps the routers and the CA of `config`. No person may inherit the rights of its file.
+fn without_credentials(config: &ClientConfig) -> Result<ClientConfig, StartError> {
+    let mut bare = config.clone();
+    match &mut bare.tls {
+        Certificates::Files(it) => (it.cert, it.key, it.client_ca) = Default::default(),
+        Certificates::Pem(it) => (it.cert, it.key, it.client_ca) = Default::default(),
+        _ => unreachable!("the SDK has no other source of certificates"),
+    }
+    bare.metad.clear();
+    if bare.routers.is_empty() {
+        return Err(StartError::NoRouters);
+    }
+    // A client that never connects shows now whether the settings and the CA are usable.
+    bare.login = Some(Login::token_from(std::future::pending));
+    Client::new(bare.clone())?;
+    Ok(bare)
+}
+
+/// Returns `None` if the handshake or the connection fails, which only its browser needs to know.
+async fn serve(tcp: TcpStream, acceptor: Option<TlsAcceptor>, routes: Router) -> Option<()> {
+    let stream = match acceptor {
+        Some(it) => Either::Left(timeout(HANDSHAKE_LIMIT, it.accept(tcp)).await.ok()?.ok()?),
+        None => Either::Right(tcp),
+    };
+    let mut http = http1::Builder::new();
+    http.timer(TokioTimer::new()).max_buf_size(MAX_HEAD_BYTES);
+    let service = TowerToHyperService::new(routes);
+    http.serve_connection(TokioIo::new(stream), service)
+        .await
+        .ok()
+}
+
+fn routes(users: Arc<Users>, guard: Arc<Guard>) -> Router {
+    let logins = Router::new()
+        .route("/api/login", get(login::describe))
+        .route("/api/login/begin", post(login::begin))
+        .route("/api/login/finish", post(login::finish))
+        .route("/api/login/end", post(login::end))
+        .layer(DefaultBodyLimit::max(MAX_LOGIN_BYTES));
     Router::new()
         .route("/api/session", get(cluster::session))
         .route("/api/cluster", get(cluster::survey))
@@ -111,17 +194,11 @@ fn routes(console: Console, guard: Arc<Guard>) -> Router {
         .route("/api/group", get(groups::describe))
         .route("/api/action", post(actions::take))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
-        .route_layer(from_fn_with_state(guard.clone(), with_token))
+        .route_layer(from_fn_with_state(users.clone(), login::identify))
+        .merge(logins)
         .fallback(page::file)
         .layer(from_fn_with_state(guard, from_own_site))
-        .with_state(Arc::new(console))
-}
-
-async fn with_token(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
-    if let Err(failure) = guard.check_token(request.headers()) {
-        return failure.into_response();
-    }
-    next.run(request).await
+        .with_state(users)
 }
 
 async fn from_own_site(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
