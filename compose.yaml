@@ -115,24 +115,31 @@ services:
       --set bucket.url=${SEAMLOG_BUCKET:-}
     volumes: ["cluster:/cluster:ro", "segd-3:/data"]
 
-  # Kafka clients act as User:ANONYMOUS without a login, so only this machine may reach them.
+  # Kafka clients act as User:ANONYMOUS without a login, so only this machine may reach them. Those
+  # on the host use the published ports, and those in containers the listener `inside`.
   router-1:
     <<: *router
     command: >-
       router --config /cluster/router-1.toml --set advertise=router-1 --set kafka.auth=none
-      --set kafka.listen=0.0.0.0:9092 --set kafka.advertise=${SEAMLOG_KAFKA_1:-127.0.0.1}:9092
+      --set kafka.listen=0.0.0.0:9092 --set kafka.advertise=127.0.0.1:9092
+      --set kafka.listeners.inside.listen=0.0.0.0:19092 --set kafka.listeners.inside.auth=none
+      --set kafka.listeners.inside.advertise=router-1
     ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7000:7000/udp", "127.0.0.1:9092:9092"]
   router-2:
     <<: *router
     command: >-
       router --config /cluster/router-2.toml --set advertise=router-2 --set kafka.auth=none
-      --set kafka.listen=0.0.0.0:9093 --set kafka.advertise=${SEAMLOG_KAFKA_2:-127.0.0.1}:9093
+      --set kafka.listen=0.0.0.0:9093 --set kafka.advertise=127.0.0.1:9093
+      --set kafka.listeners.inside.listen=0.0.0.0:19092 --set kafka.listeners.inside.auth=none
+      --set kafka.listeners.inside.advertise=router-2
     ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7010:7000/udp", "127.0.0.1:9093:9093"]
   router-3:
     <<: *router
     command: >-
       router --config /cluster/router-3.toml --set advertise=router-3 --set kafka.auth=none
-      --set kafka.listen=0.0.0.0:9094 --set kafka.advertise=${SEAMLOG_KAFKA_3:-127.0.0.1}:9094
+      --set kafka.listen=0.0.0.0:9094 --set kafka.advertise=127.0.0.1:9094
+      --set kafka.listeners.inside.listen=0.0.0.0:19092 --set kafka.listeners.inside.auth=none
+      --set kafka.listeners.inside.advertise=router-3
     ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7020:7000/udp", "127.0.0.1:9094:9094"]
 
   # It acts as the admin. `docker compose logs console` prints its address, with the token.

@@ -51,13 +51,31 @@ router:
 applications: []
 
 kafka:
-  # With sasl, mtls or none, the routers serve Kafka clients on TCP 9092. sasl takes a password or a
-  # certificate, and mtls only a certificate. With none, all clients act as User:ANONYMOUS.
+  # With sasl, mtls or none, the routers serve Kafka clients on TCP 9092. sasl takes all logins, and
+  # mtls only a certificate. With none, all clients act as User:ANONYMOUS.
   auth: ""
-  # Clients dial router-1.DOMAIN and so on. The default domain works only inside Kubernetes.
+  # These clients dial router-1.DOMAIN and so on. The default domain works only inside Kubernetes.
   domain: ""
-  # Each router gets such a Service. Clients outside Kubernetes need the type LoadBalancer.
+  # Each router gets such a Service.
   service: { type: ClusterIP, annotations: {} }
+  # A second listener, on TCP 9094, serves clients outside Kubernetes. It always has TLS.
+  outside:
+    # It takes these of certificate, password and token. Without any, it does not exist.
+    logins: []
+    # Its clients dial router-1.DOMAIN and so on. Point these names at the load balancers.
+    domain: ""
+    # Each router gets such a Service, router-1-outside and so on.
+    service: { type: LoadBalancer, annotations: {} }
+    # This Secret has tls.crt and tls.key for *.DOMAIN. Without it, the cluster's CA signs.
+    certSecret: ""
+
+# With an issuer, the routers take its tokens. See docs/operating/login.md. The other keys of [oidc]
+# belong below router.settings.
+oidc:
+  issuer: ""
+  audience: ""
+  # This Secret has ca.crt, if the system's CAs do not know the provider.
+  caSecret: ""
 
 # Topics can keep their sealed segments in a bucket. See docs/operating/bucket.md.
 bucket:
@@ -101,13 +119,23 @@ load:
     limits: { memory: 2Gi }
   podTemplate: {}
 
-# A read-only console for the browser. It acts as `monitor`, and its pod takes the values of `seam`.
+# A console for the browser. Its pod takes the values of `seam`. Without `login`, it is read-only
+# and acts as `monitor`.
 console:
   enabled: false
   # The names under which browsers reach it, beside localhost: for example that of your Ingress.
   hosts: []
   # This Secret has the key `token`. Without it, each start prints a new token into the pod's log.
   tokenSecret: ""
+  # With this Secret, which has tls.crt and tls.key, the console serves https.
+  certSecret: ""
+  # With a clientId, people log in at oidc.issuer, and each has their own rights.
+  login:
+    clientId: ""
+    # This Secret has the key `secret`, unless the client is a public one.
+    clientSecret: ""
+    # Browsers reach the console at this address, such as https://seam.example.com.
+    url: ""
   # Rolls link to this trace viewer, for example https://jaeger.example.com/trace/{trace_id}.
   traceUrl: ""
 

@@ -67,6 +67,23 @@ file, so a wrong one cannot reach an old pod that restarts during the rollout.
 - --set=kafka.auth={{ $.Values.kafka.auth }}
 - --set=kafka.listen=0.0.0.0:9092
 - --set=kafka.advertise={{ $name }}.{{ include "seamlog.kafkaDomain" $ }}:9092
+{{- with and ($.Values.kafka.outside).logins $.Values.kafka.outside }}
+- --set=kafka.listeners.outside.listen=0.0.0.0:9094
+- --set=kafka.listeners.outside.advertise={{ $name }}.{{ .domain }}:9094
+- {{ print "--set=kafka.listeners.outside.logins=" (toJson .logins) | quote }}
+{{- if .certSecret }}
+- --set=kafka.listeners.outside.tls.cert=/etc/seamlog/outside.crt
+- --set=kafka.listeners.outside.tls.key=/etc/seamlog/outside.key
+{{- end }}
+{{- end }}
+{{- end }}
+{{- with and (eq $tier "router") ($.Values.oidc).issuer $.Values.oidc }}
+- '--set=logins=["certificate","token"]'
+- {{ print "--set=oidc.issuer=" .issuer | quote }}
+- {{ print "--set=oidc.audience=" .audience | quote }}
+{{- if .caSecret }}
+- --set=oidc.ca_file=/etc/seamlog/oidc-ca.crt
+{{- end }}
 {{- end }}
 {{- range $key, $value := include "seamlog.flat" (get $.Values $tier).settings | fromJson }}
 - {{ printf "--set=%s=%s" $key (toJson $value | trimAll `"`) | quote }}
@@ -121,6 +138,18 @@ projected:
     {{- end }}
     {{- with and (eq $role "console") $.Values.console.tokenSecret }}
     - secret: { name: {{ quote . }}, items: [{ key: token, path: token }] }
+    {{- end }}
+    {{- with and (eq $role "console") ($.Values.console.login).clientSecret }}
+    - secret: { name: {{ quote . }}, items: [{ key: secret, path: client-secret }] }
+    {{- end }}
+    {{- with and (has $role (list "router" "console")) ($.Values.oidc).caSecret }}
+    - secret: { name: {{ quote . }}, items: [{ key: ca.crt, path: oidc-ca.crt }] }
+    {{- end }}
+    {{- $shown := dict "router" ($.Values.kafka.outside).certSecret }}
+    {{- with get (set $shown "console" $.Values.console.certSecret) $role }}
+    - secret:
+        name: {{ quote . }}
+        items: [{ key: tls.crt, path: outside.crt }, { key: tls.key, path: outside.key }]
     {{- end }}
     {{- with and (include "seamlog.usesBucket" .) $.Values.bucket.caSecret }}
     - secret: { name: {{ quote . }}, items: [{ key: ca.crt, path: bucket-ca.crt }] }

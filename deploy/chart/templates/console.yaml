@@ -1,18 +1,27 @@
-{{- /* The console. It is read-only, and its pod has only the key of the client `monitor`. */}}
+{{- /* The console. Its pod has only the key of the client `monitor`, which no login uses. */}}
 
 {{- define "seamlog.consolePod" }}
 {{- $console := .Values.console }}
 metadata:
   labels: {{- include "seamlog.labels" "console" | nindent 4 }}
-  # The console reads its client file only at its start.
-  annotations: { seamlog/peers: {{ include "seamlog.consoleFile" . | sha256sum | quote }} }
+  # The console reads its files only at its start.
+  {{- $files := print (include "seamlog.consoleFile" .) (include "seamlog.loginFile" .) }}
+  annotations: { seamlog/peers: {{ sha256sum $files | quote }} }
 spec:
   containers:
     - name: console
       command:
         - seam
         - console
+        {{- if ($console.login).clientId }}
+        - --oidc=/etc/seamlog/login.toml
+        {{- else }}
         - --read-only
+        {{- end }}
+        {{- if $console.certSecret }}
+        - --tls-cert=/etc/seamlog/outside.crt
+        - --tls-key=/etc/seamlog/outside.key
+        {{- end }}
         - --config=/etc/seamlog/console.toml
         - --listen=0.0.0.0:7300
         {{- range $console.hosts }}
@@ -41,6 +50,21 @@ routers = [
 ]
 tls = { ca = "ca.crt", cert = "monitor.crt", key = "monitor.key" }
 {{ include "seamlog.metadList" . }}
+{{- end }}
+
+{{- define "seamlog.loginFile" }}
+{{- with and (.Values.console.login).clientId .Values.console.login -}}
+issuer = {{ toJson ($.Values.oidc).issuer }}
+audience = {{ toJson ($.Values.oidc).audience }}
+client_id = {{ toJson .clientId }}
+url = {{ toJson .url }}
+{{- if .clientSecret }}
+client_secret_file = "client-secret"
+{{- end }}
+{{- if ($.Values.oidc).caSecret }}
+ca_file = "oidc-ca.crt"
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- if .Values.console.enabled }}

@@ -66,6 +66,10 @@ data:
     {{- include "seamlog.clientFile" (list . "monitor") | trim | nindent 4 }}
   console.toml: |
     {{- include "seamlog.consoleFile" . | nindent 4 }}
+  {{- with include "seamlog.loginFile" . }}
+  login.toml: |
+    {{- nindent 4 . }}
+  {{- end }}
   segd.toml: |
     {{- $segd | nindent 4 }}
 {{- if eq (include "seamlog.zoneSource" .) "file" }}

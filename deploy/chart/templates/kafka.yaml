@@ -14,6 +14,9 @@ clients compare them with the host that they dial.
   {{- $names = append $names (print (last .) "." (include "seamlog.kafkaDomain" $)) }}
   {{- $names = append $names (print "kafka." (include "seamlog.domain" $)) }}
 {{- end }}
+{{- with and (eq $role "router") ($.Values.kafka.outside).logins $.Values.kafka.outside }}
+  {{- if not .certSecret }}{{ $names = append $names (print (first $names) "." .domain) }}{{ end }}
+{{- end }}
 {{- toJson $names }}
 {{- end }}
 
@@ -22,12 +25,24 @@ clients compare them with the host that they dial.
   {{- fail "Set kafka.domain: clients outside Kubernetes cannot resolve the default one." }}
 {{- end }}
 {{- range $key, $_ := include "seamlog.flat" .Values.router.settings | fromJson }}
-  {{- if regexMatch `^kafka\.(auth|listen|advertise|tls)` $key }}
+  {{- if regexMatch `^kafka\.(auth|logins|listen|advertise|tls)` $key }}
     {{- fail (print "router.settings." $key " belongs to the chart. Use the values below kafka.") }}
   {{- else if and (hasPrefix "kafka." $key) (not $kafka.auth) }}
     {{- fail (print "Set kafka.auth, or remove router.settings." $key ".") }}
   {{- end }}
 {{- end }}
+{{- /* `--reuse-values` from 0.3.0 leaves out `outside` and `oidc`. */}}
+{{- $outside := $kafka.outside | default dict }}
+{{- if not $outside.logins }}
+  {{- if or $outside.domain $outside.certSecret }}
+    {{- fail "Set kafka.outside.logins, or remove the other values below kafka.outside." }}
+  {{- end }}
+{{- else if not (and $kafka.auth $outside.domain) }}
+  {{- fail "Set kafka.auth and kafka.outside.domain: kafka.outside.logins needs both." }}
+{{- else if and (has "token" $outside.logins) (not (.Values.oidc).issuer) }}
+  {{- fail "Set oidc.issuer, or remove token from kafka.outside.logins." }}
+{{- end }}
+{{- include "seamlog.needKeys" (list . $outside.certSecret (list "tls.crt" "tls.key")) }}
 
 {{- if $kafka.auth }}
 apiVersion: v1
@@ -50,6 +65,20 @@ spec:
   publishNotReadyAddresses: true
   selector: { statefulset.kubernetes.io/pod-name: {{ . }} }
   ports: [{ name: kafka, protocol: TCP, port: 9092 }]
+{{- if $outside.logins }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ . }}-outside
+  namespace: {{ quote $.Release.Namespace }}
+  annotations: {{ toJson (($outside.service).annotations | default dict) }}
+spec:
+  type: {{ ($outside.service).type | default "LoadBalancer" }}
+  publishNotReadyAddresses: true
+  selector: { statefulset.kubernetes.io/pod-name: {{ . }} }
+  ports: [{ name: kafka, protocol: TCP, port: 9094 }]
+{{- end }}
 {{- end }}
 {{- else if $kafka.domain }}
   {{- fail "Set kafka.auth, or remove kafka.domain." }}

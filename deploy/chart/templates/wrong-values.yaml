@@ -75,7 +75,22 @@
   {{- include "seamlog.needKeys" (list $ .passwordSecret (list "password")) }}
 {{- end }}
 
+{{- /* `--reuse-values` from 0.3.0 leaves these values out. */}}
+{{- $oidc := .Values.oidc | default dict }}
+{{- $login := .Values.console.login | default dict }}
+{{- if and (compact (values $oidc)) (not (and $oidc.issuer $oidc.audience)) }}
+  {{- fail "Set both oidc.issuer and oidc.audience, or remove the values below oidc." }}
+{{- else if and (compact (values $login)) (not (and $login.clientId $login.url $oidc.issuer)) }}
+  {{- fail "Set console.login.clientId, console.login.url and oidc.issuer: a login needs all." }}
+{{- else if and $login.clientId .Values.console.tokenSecret }}
+  {{- fail "Remove console.tokenSecret: with console.login, people log in as themselves." }}
+{{- end }}
+{{- include "seamlog.needKeys" (list . $oidc.caSecret (list "ca.crt")) }}
+{{- include "seamlog.needKeys" (list . $login.clientSecret (list "secret")) }}
+{{- include "seamlog.needKeys" (list . .Values.console.certSecret (list "tls.crt" "tls.key")) }}
+
 {{- $single := "id|name|zone|host|advertise|data_dir|journal_volume|(metrics_)?listen" }}
+{{- $single = print $single "|oidc\\.(issuer|audience|ca_file)" }}
 {{- $owned := print "^(" $single "|bucket\\.url|(tls|metad|members)(\\..*)?)$" }}
 {{- range $tier := list "metad" "segd" "router" }}
   {{- $values := get $.Values $tier }}
@@ -92,6 +107,8 @@
     {{- $isLease := and $.Values.etcd.endpoints (eq $key "etcd.lease_s") }}
     {{- if or (regexMatch $owned $key) (and (hasPrefix "etcd." $key) (not $isLease)) }}
       {{- fail (print $place " belongs to the chart. Remove it, and see `helm show values`.") }}
+    {{- else if and (hasPrefix "oidc." $key) (not $oidc.issuer) }}
+      {{- fail (print "Set oidc.issuer, or remove " $place ".") }}
     {{- else if not (regexMatch $row $rows) }}
       {{- fail (print $place " is no setting. Choose one from docs/reference/settings.md.") }}
     {{- else if regexMatch (print $row " [0-9]+ \\|") $rows }}

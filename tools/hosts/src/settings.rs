@@ -75,6 +75,9 @@ fn share_host(settings: &mut Table, host: &Host) -> Result<()> {
     Ok(())
 }
 
+/// In the address of a further Kafka listener, this stands for the name of each router's host.
+const HOST_IN_PATTERN: &str = "{host}";
+
 /// Lets a Kafka listener advertise its host. It listens on `any`, unless the operator has chosen.
 fn add_kafka_addrs(kafka: &mut Table, host: &Host, any: &str) -> Result<()> {
     require(
@@ -87,6 +90,20 @@ fn add_kafka_addrs(kafka: &mut Table, host: &Host, any: &str) -> Result<()> {
     // The router refuses a malformed address when `join` lets it check the file.
     if let Some(Ok(listen)) = kafka["listen"].as_str().map(str::parse::<SocketAddr>) {
         set(kafka, "advertise", host.addr(listen.port()));
+    }
+    let further = kafka.get_mut("listeners").and_then(Value::as_table_mut);
+    for (name, listener) in further.into_iter().flatten() {
+        let pattern = listener.get("advertise").and_then(Value::as_str);
+        let own = pattern.filter(|it| it.contains(HOST_IN_PATTERN));
+        let own = own.map(|it| it.replace(HOST_IN_PATTERN, &host.name));
+        let why = format!(
+            "each router needs its own kafka.listeners.{name}.advertise; write it like \
+             \"{HOST_IN_PATTERN}.example.com\" in hosts.toml"
+        );
+        require(own.is_some(), why)?;
+        if let Some((table, own)) = listener.as_table_mut().zip(own) {
+            set(table, "advertise", own);
+        }
     }
     Ok(())
 }
