@@ -18,7 +18,7 @@ jobs:
         suites:
           - sim sim-full fuzz
           - docs cluster faults upgrade
-          - limits bucket console costs load
+          - limits bucket console login costs load
           - kafka
           - ship
     # The test bed of `ship` needs a Debian 12 machine. The variable SHIP_RUNNER names its label.

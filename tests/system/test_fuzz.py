@@ -56,7 +56,7 @@ def golden(folder):
 
 @pytest.mark.slow
 @pytest.mark.needs("cargo", "c++")
-@pytest.mark.reads("tests/fuzz", "proto", "router/kafka-core", "Cargo.lock")
+@pytest.mark.reads("tests/fuzz", "proto", "router/kafka-core", "router/token", "Cargo.lock")
 @pytest.mark.timeout(SECONDS + 600)
 @pytest.mark.parametrize("target", TARGETS)
 def test_no_input_breaks_the_parser(fuzzers, golden, target):

@@ -1,10 +1,12 @@
-//! Gives the parsers of PLAIN and SCRAM arbitrary messages. A line break ends SCRAM's first one.
+//! Gives the parsers of PLAIN, OAUTHBEARER and SCRAM arbitrary messages. A line break ends SCRAM's
+//! first one.
 #![no_main]
 
-use router_kafka_core::sasl::{ClientFinal, ClientFirst, Plain};
+use router_kafka_core::sasl::{Bearer, ClientFinal, ClientFirst, Plain};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let _ = Plain::parse(input);
+    let _ = Bearer::parse(input);
     let mut messages = input.splitn(2, |byte| *byte == b'\n');
     let first = ClientFirst::parse(messages.next().unwrap_or_default());
     let last = ClientFinal::parse(messages.next().unwrap_or_default());

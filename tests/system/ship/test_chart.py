@@ -263,6 +263,49 @@ def test_kafka_gets_a_service_for_each_router():
     refused("Set kafka.auth", "kafka.domain=log.example")
 
 
+def test_kafka_serves_inside_and_outside_with_logins_of_their_own():
+    oidc = "oidc.issuer=https://id.example,oidc.audience=seamlog"
+    outside = "kafka.outside.logins={token,password},kafka.outside.domain=log.example"
+    inside = render(ISSUER, "kafka.auth=none")
+    both = render(ISSUER, "kafka.auth=none", oidc, outside)
+    assert restarted(inside, both) == ["router"]
+    assert set(both) - set(inside) == {f"service/router-{n}-outside" for n in "123"}
+    assert both["service/router-2-outside"]["spec"]["type"] == "LoadBalancer"
+    assert "router-2.log.example" in both["certificate/router-2"]["spec"]["dnsNames"]
+    assert {"--set=kafka.advertise=$(POD).log.svc.cluster.local:9092",
+            "--set=kafka.listeners.outside.advertise=$(POD).log.example:9094",
+            '--set=kafka.listeners.outside.logins=["token","password"]',
+            "--set=oidc.issuer=https://id.example"} < set(command(both, "router"))
+    own = render(ISSUER, "kafka.auth=sasl", oidc, outside,
+                 "kafka.outside.certSecret=public,oidc.caSecret=company", online=False)
+    sources = pod(own, "router")["spec"]["volumes"][0]["projected"]["sources"]
+    mounted = {it["path"] for source in sources for it in source.get("secret", {}).get("items", [])}
+    named = {it.split("/")[-1] for it in command(own, "router")
+             if "outside.tls" in it or "ca_file" in it}
+    assert len(named) == 3 and named < mounted
+    # `--reuse-values` leaves an installation of 0.3.0 without these values.
+    older = render(ISSUER, "kafka.auth=none", "kafka.outside=null,oidc=null,console.login=null")
+    assert not restarted(inside, older)
+    refused("Set oidc.issuer", "kafka.auth=sasl", outside)
+    refused("Set kafka.auth and", oidc, outside)
+    refused("oidc.audience", "oidc.issuer=https://id.example")
+    refused("belongs to the chart", "kafka.auth=sasl,router.settings.kafka.listeners.a.auth=none")
+
+
+def test_people_log_in_at_the_console():
+    values = [ISSUER, "oidc.issuer=https://id.example,oidc.audience=seamlog,console.enabled=true",
+              "console.login.clientId=console,console.login.url=https://seam.example"]
+    objects = render(*values, "console.login.clientSecret=a,console.certSecret=b", online=False)
+    flags = containers(objects)["console/console"]["command"]
+    assert "--oidc=/etc/seamlog/login.toml" in flags and "--read-only" not in flags
+    assert "--tls-cert=/etc/seamlog/outside.crt" in flags
+    assert settings(objects, "login") == {
+        "issuer": "https://id.example", "audience": "seamlog", "client_id": "console",
+        "url": "https://seam.example", "client_secret_file": "client-secret"}
+    refused("Remove console.tokenSecret", *values, "console.tokenSecret=key")
+    refused("a login needs all", values[2])
+
+
 def containers(objects):
     """Returns the containers of all pods, by keys such as "segd/segd"."""
     specs = {item["metadata"]["name"]: item["spec"]["template"]["spec"] for item in objects.values()

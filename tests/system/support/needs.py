@@ -38,7 +38,7 @@ COMMANDS = {
 }
 # The script `install` puts each of these into a folder of its own.
 PACKAGES = {"connect", "debezium", "flink", "franz-go", "jaeger", "kafka", "kafka-go",
-            "kafka-python", "kafkajs", "librdkafka", "librdkafka-json", "sarama"}
+            "kafka-python", "kafkajs", "keycloak", "librdkafka", "librdkafka-json", "sarama"}
 NEEDS = {*COMMANDS, *PACKAGES, "last-release", "optimized"}
 
 

@@ -16,7 +16,7 @@ TIMEOUT_MS = 120_000
 
 
 @contextlib.contextmanager
-def console_tab(cluster):
+def console_tab(cluster, url=None):
     """Yields a `Tab` in a new browser. Its last view stays in last.png.
 
     A script error, a broken security policy or an outside request fails the block."""
@@ -24,9 +24,11 @@ def console_tab(cluster):
         # Chromium has no sandbox for root.
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS,
                                              chromium_sandbox=os.geteuid() != 0)
-        page = browser.new_page(viewport={"width": 1240, "height": 846}, device_scale_factor=1.5)
+        # Chromium does not know the CA of a test's own certificates.
+        page = browser.new_page(viewport={"width": 1240, "height": 846}, device_scale_factor=1.5,
+                                ignore_https_errors=bool(url))
         page.set_default_timeout(TIMEOUT_MS)
-        tab = Tab(page, cluster.json("dev status")["console"])
+        tab = Tab(page, url or cluster.json("dev status")["console"])
         try:
             yield tab
         finally:
@@ -51,7 +53,7 @@ class Tab:
             self.faults.append(message.text)
 
     def check_request(self, request):
-        if not request.url.startswith(("data:", "http://127.0.0.1:")):
+        if not request.url.startswith(("data:", "http://127.0.0.1:", "https://127.0.0.1:")):
             self.faults.append(f"the page asks for {request.url}")
 
     def open(self, place, url=None):

@@ -1,0 +1,1 @@
+"""The suite `login`: tokens and people of a real identity provider, and whole subjects."""

@@ -1,0 +1,1 @@
+"""A company around a cluster: its CA and its identity provider."""
