@@ -37,8 +37,9 @@ COMMANDS = {
     "valgrind": "need valgrind valgrind",
 }
 # The script `install` puts each of these into a folder of its own.
-PACKAGES = {"connect", "debezium", "flink", "franz-go", "jaeger", "kafka", "kafka-go",
-            "kafka-python", "kafkajs", "librdkafka", "librdkafka-json", "sarama"}
+PACKAGES = {"apicurio", "collector", "connect", "debezium", "flink", "franz-go", "jaeger", "kafka",
+            "kafka-go", "kafka-python", "kafkajs", "librdkafka", "librdkafka-json", "mirror-maker",
+            "sarama"}
 NEEDS = {*COMMANDS, *PACKAGES, "last-release", "optimized"}
 
 
