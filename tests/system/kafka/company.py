@@ -56,6 +56,7 @@ ALLOW User:billing READ GROUP LITERAL billing
 ALLOW User:billing READ GROUP LITERAL audit
 ALLOW User:intern READ TOPIC LITERAL *
 DENY User:intern READ TOPIC PREFIXED pay
+ALLOW User:intern READ GROUP LITERAL audit
 ALLOW User:registry ALL TOPIC PREFIXED kafkasql-
 ALLOW User:registry ALL TOPIC LITERAL registry-events
 ALLOW User:registry READ GROUP LITERAL *
@@ -154,7 +155,7 @@ def write_orders(client, numbers):
 
 def read(client, topic, group=None):
     """Returns each partition's records, or the name of an error. A group starts at its commits."""
-    settings = {"group.id": group or "nobody", "enable.auto.commit": False,
+    settings = {"group.id": group or "audit", "enable.auto.commit": False,
                 "enable.partition.eof": True, "auto.offset.reset": "earliest"}
     with contextlib.closing(Consumer(client | settings)) as consumer:
         found = {n: [] for n in range(TOPICS[topic][0])}
@@ -185,8 +186,9 @@ def http(url, body=None):
     """Returns the answer's JSON, or None if the server does not give one yet."""
     request = urllib.request.Request(url, body and json.dumps(body).encode(),
                                      {"Content-Type": "application/json"})
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
+        with opener.open(request, timeout=120) as answer:
             return json.load(answer)
     except OSError:
         return None

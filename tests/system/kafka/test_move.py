@@ -1,7 +1,7 @@
 """Types the page that moves a company from Apache Kafka, and checks what it promises."""
 
 import json
-import re
+from functools import partial
 from pathlib import Path
 from urllib.parse import quote
 
@@ -9,10 +9,9 @@ import pytest
 from confluent_kafka.admin import AclBindingFilter, AdminClient, ConfigResource
 
 from ..support.cluster import Cluster
-from ..support.kafka.logins import Login
 from ..support.kafka.page import Page
 from ..support.paths import ROOT
-from ..support.processes import Background, free_port
+from ..support.processes import Background, free_port, until
 from . import company
 from .company import TOPICS, commit, http, read, wait, write, write_orders
 
@@ -21,6 +20,13 @@ DENIED = "TOPIC_AUTHORIZATION_FAILED"
 # Each partition of `orders` ends at this offset in Kafka.
 END = 200
 COMMITS = {"billing": [END] * 3, "audit": [170, 60, 199]}
+MOVER = f"""\
+security.protocol=SASL_PLAINTEXT
+sasl.mechanism=SCRAM-SHA-512
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
+username="mover" password="{company.password("mover")}";
+socket.connection.setup.timeout.ms=60000
+"""
 
 
 def login(user):
@@ -28,6 +34,12 @@ def login(user):
     folder = Path(user if user == "mirror" else f"users/{user}")
     lines = (folder / "librdkafka.properties").read_text().splitlines()
     return dict(it.split("=", 1) for it in lines)
+
+
+def old_login(bootstrap, user):
+    return {"bootstrap.servers": bootstrap, "security.protocol": "SASL_PLAINTEXT",
+            "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": user,
+            "sasl.password": company.password(user)}
 
 
 def contents(records):
@@ -112,9 +124,10 @@ def check_the_applications(shop):
         assert got == list(range(got[0], end, 3))
         assert got[0] // 3 <= COMMITS["audit"][n], f"the group skips records of partition {n}"
 
-    assert len(read(login("intern"), "orders")[0]) > 0
+
+def check_the_refusals(login):
+    assert read(login("intern"), "orders")[1][0].value() == b"1"
     assert read(login("intern"), "payments") == DENIED
-    assert read(login("billing"), "payments") == DENIED
     assert write(login("billing") | {"enable.idempotence": False}, "orders", [{}]) == [DENIED]
 
 
@@ -122,7 +135,8 @@ def check_the_registry(page, ids):
     settings = page.block("apicurio").replace("PASSWORD", login("registry")["sasl.password"])
     with company.registry("new-registry", settings) as url:
         for field, number in ids.items():
-            found = http(f"{url}/schemas/ids/{number}")
+            # The registry answers before it has read its topic.
+            found = until("an old schema", partial(http, f"{url}/schemas/ids/{number}"))
             assert json.loads(found["schema"]) == json.loads(schema(field)["schema"])
         assert register(url, "third") > max(ids.values())
 
@@ -166,9 +180,8 @@ def test_a_company_moves_from_kafka_as_the_page_says(start):
             ids = {it: register(url, it) for it in ["first", "second"]}
         for group in COMMITS:
             commit(kafka, group, [50] * 3)
-        mover = Login(scram, "SCRAM-SHA-512", "mover", company.password("mover")).file_for_java()
-        settings = re.sub(r"(?m)^(ssl|bootstrap)\..*\n", "", mover.read_text())
-        Path("kafka.properties").write_text(settings.replace("SASL_SSL", "SASL_PLAINTEXT"))
+        check_the_refusals(lambda user: old_login(scram, user))
+        Path("kafka.properties").write_text(MOVER)
 
         page.type("seam access issue mirror")
         copy_the_defaults(page)
@@ -180,5 +193,7 @@ def test_a_company_moves_from_kafka_as_the_page_says(start):
     assert ".internal" not in cluster.seam("topic list")
     check_the_registry(page, ids)
     check_the_applications(login("shop") | {"sasl.password": company.password("shop")})
+    check_the_refusals(login)
+    assert read(login("billing"), "payments", "billing") == DENIED, "one host's ACL holds for all"
     check_the_lag(page, start)
     assert not page.unused, "the test leaves out these blocks of the page"
