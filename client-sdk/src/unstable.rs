@@ -2,7 +2,7 @@
 //! the wire, so any release may change them (ADR 123).
 
 pub use crate::admin::Operator;
-pub use crate::config::DevConfig;
+pub use crate::config::{DevConfig, NO_SECRET};
 pub use crate::transaction::Transactions;
 pub use seamlog_grpc::StatusResponse as Status;
 pub use seamlog_transport::quic::QuicConfig;

@@ -9,7 +9,7 @@ mod secret;
 pub use builder::ClientConfigBuilder;
 pub use certificates::Certificates;
 pub use login::Login;
-pub use secret::TokenError;
+pub use secret::{NO_SECRET, TokenError};
 
 use crate::error::{Error, require};
 use seamlog_transport::config::load_toml;

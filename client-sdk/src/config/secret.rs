@@ -93,8 +93,11 @@ impl SecretSource {
     }
 }
 
+/// Begins the text of an error that no router has caused.
+pub const NO_SECRET: &str = "the client has nothing to log in with";
+
 fn unavailable(why: impl ToString) -> WireError {
-    let detail = format!("the client has nothing to log in with: {}", why.to_string());
+    let detail = format!("{NO_SECRET}: {}", why.to_string());
     WireError::retry(ErrorCode::Unavailable, detail)
 }
 

@@ -180,7 +180,7 @@ impl Provider {
                 Some("https") => Some(seamlog_work::blocking(move || provider.tls()).await??),
                 _ => None,
             };
-            let stream = web::dial(&uri, tls).await?;
+            let stream = web::dial(&uri, tls).await.map_err(with_remedy)?;
             let request = head
                 .uri(uri)
                 .header(ACCEPT, "application/json")
@@ -192,6 +192,17 @@ impl Provider {
             let answer = answer.map_err(|_| failed(url, "no answer came within 5 s"))?;
             answer.map_err(|why| failed(url, why))
         })
+    }
+}
+
+/// Rewords rustls's `UnknownIssuer`, which reads as if the setting `issuer` were wrong.
+fn with_remedy(failure: web::Failure) -> web::Failure {
+    let cause = failure.downcast_ref().and_then(std::io::Error::get_ref);
+    match cause.and_then(|it| it.downcast_ref()) {
+        Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)) => {
+            "an unknown CA has signed its certificate; name that CA in ca_file".into()
+        }
+        _ => failure,
     }
 }
 

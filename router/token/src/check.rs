@@ -58,8 +58,8 @@ pub enum TokenError {
     #[error("the token has none of the router's oidc.name_claims")]
     Nameless,
     #[error(
-        "the token's name cannot be a principal: it must be a short text without spaces, `=`, `*` \
-         and `,`; choose other oidc.name_claims"
+        "the token's name cannot be a principal: it must be a short, printable text without \
+         spaces, `=`, `*` and `,`, and not ANONYMOUS; choose other oidc.name_claims"
     )]
     Name,
 }
@@ -147,7 +147,9 @@ fn check_times(claims: &Claims, rules: &Rules, now_ms: u64) -> Result<u64, Token
 fn name_in(claims: &Claims, rules: &Rules) -> Result<String, TokenError> {
     let claimed = rules.name_claims.iter().find_map(|it| claims.get(it));
     let own = claimed.ok_or(TokenError::Nameless)?.as_str();
-    let own = own.filter(|it| !["", ANONYMOUS].contains(it));
+    // An invisible character would let one name look like another.
+    let is_printable = |it: &str| !it.escape_debug().to_string().contains("\\u{");
+    let own = own.filter(|it| !["", ANONYMOUS].contains(it) && is_printable(it));
     let name = own.map(|own| [&rules.prefix, own].concat());
     name.filter(|it| is_token_name(it)).ok_or(TokenError::Name)
 }

@@ -168,9 +168,20 @@ fn no_name_passes_for_somebody_else_under_any_prefix() {
             let token = signer.sign(&claims(json!({ "client": client })));
             check(&token, &keys, &rules, NOW_MS).map(|it| it.name)
         };
-        assert_eq!(name("till".into()), Ok(format!("{prefix}till")));
+        for right in ["till", "o'brien", "jürgen"] {
+            assert_eq!(name(right.into()), Ok(format!("{prefix}{right}")));
+        }
         let long = "a".repeat(251);
-        for wrong in ["*", "ANONYMOUS", "CN=admin", "", "a\nb", "a b", &long] {
+        for wrong in [
+            "*",
+            "ANONYMOUS",
+            "CN=admin",
+            "",
+            "a\nb",
+            "a b",
+            "a\u{200b}b",
+            &long,
+        ] {
             assert_eq!(name(wrong.into()), Err(Name), "{wrong}");
         }
         assert_eq!(name(7.into()), Err(Name));

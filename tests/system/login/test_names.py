@@ -1,6 +1,7 @@
 """Logs `seam` in by a password, and names certificates by their whole subject."""
 
 import json
+import os
 from pathlib import Path
 
 import pytest
@@ -55,7 +56,10 @@ def test_the_switch_to_subjects_moves_the_acls_and_loses_no_denial(start):
     assert "deny User:CN=reports all topic:pay" in refusal(*switch)
     assert cluster.json("access status")["certificate_names"] == "common-name"
     Path("acls").write_text("allow User:CN=robot,CN=Users,DC=corp create topic:robots\n")
-    seam(*switch, "--certificate", "guests.crt", "--acls", "acls")
+    done = attempt(PROGRAMS / "seam", *switch, "--certificate", "guests.crt", "--acls", "acls")
+    assert done.returncode == 0 and "will hold only for User:CN=reports,OU=guests" in done.stderr
+    reversed_acl = "acl add --principal User:O=Shop,CN=x --deny --operation read --topic pay"
+    assert "openssl's order" in attempt(PROGRAMS / "seam", *reversed_acl.split()).stderr
     assert "CN=reports,OU=guests,O=Shop may not" in refusal("--config", guest, "consume", "pay")
     assert "User:CN=reports,OU=guests,O=Shop" in cluster.seam("quota list")
     cluster.seam("produce pay --config", staff, stdin="salary\n")
@@ -87,3 +91,10 @@ def test_a_password_logs_in_at_a_router_and_makes_no_admin(start):
         assert "through a router" in refusal("--config", user, *deed.split())
     cluster.seam(f"user reset {name}")
     assert "the password is wrong" in refusal("--config", user, "topic", "list")
+
+    Path("password").unlink()
+    lost = attempt(PROGRAMS / "seam", "--wait", "10s", "--config", user, "topic", "list").stderr
+    assert "seam: the client has nothing to log in with" in lost
+    ignored = attempt(PROGRAMS / "seam", "--config", user, "topic", "list",
+                      env=os.environ | {"SEAM_LOGIN_USER": name})
+    assert "would ignore SEAM_LOGIN_USER" in ignored.stderr

@@ -142,6 +142,10 @@ def test_only_an_access_token_for_this_cluster_logs_in(start):
     assert "algorithm" in refusal(showing(tokens["refresh_token"]))
     assert "oidc.audience" in refusal(sdk_file(keycloak, "stranger"))
     assert "client_secret" in refusal(sdk_file(keycloak, client_secret="guess"))
+    untrusting = client_file("untrusting", login={
+        "issuer": keycloak.issuer, "client_id": "sdk", "client_secret": secret_of("sdk")})
+    said = attempt(PROGRAMS / "seam", "--wait", "20s", "--config", untrusting, "access", "whoami")
+    assert "name that CA in ca_file" in said.stderr
 
 
 def test_a_provider_that_is_down_ends_no_session_and_health_names_it(start):
@@ -161,6 +165,7 @@ def test_a_provider_that_is_down_ends_no_session_and_health_names_it(start):
     cluster.seam("dev restart router-1")
     until("the finding", lambda: "tokens-refused" in findings())
     assert keycloak.issuer in findings()["tokens-refused"]
+    assert attempt(PROGRAMS / "seam", "status", "--check").returncode == 11
     writer.process.stdin.write("1\n")
     writer.finish()
     later = client_file("later", login={"token_file": "token"})

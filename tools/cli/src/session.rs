@@ -14,7 +14,7 @@ const REQUEST_MAX: Duration = Duration::from_secs(3_600);
 
 /// Reads the environment as an application does, unless `--config` names another file.
 pub fn settings(global: &Global) -> Result<ClientConfig> {
-    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+    let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
     let is_flag = global.config != variable("SEAM_CONFIG").unwrap_or(DEFAULT_CONFIG.into());
     if !global.config.exists() && (is_flag || variable("SEAM_ROUTERS").is_none()) {
         let start = if global.config == Path::new(DEFAULT_CONFIG) {
@@ -23,6 +23,12 @@ pub fn settings(global: &Global) -> Result<ClientConfig> {
             "check --config and SEAM_CONFIG; `seam dev up` writes one for a local cluster"
         };
         bail!("there is no {}: {start}", global.config.display());
+    }
+    // The command would otherwise run with the rights of the file, which may be the admin's.
+    let mut names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    let is_login = |name: &String| name.starts_with("SEAM_LOGIN_") && variable(name).is_some();
+    if is_flag && let Some(name) = names.find(is_login) {
+        bail!("--config would ignore {name}: name the file in SEAM_CONFIG, or unset the variable");
     }
     Ok(match is_flag {
         true => ClientConfig::load(&global.config)?,

@@ -205,7 +205,7 @@ impl Oidc {
             .await
     }
 
-    async fn endpoints(&self) -> Result<Endpoints, ProviderError> {
+    pub async fn endpoints(&self) -> Result<Endpoints, ProviderError> {
         let mut cached = self.endpoints.lock().await;
         if let Some((found, _)) = cached.as_ref().filter(|it| Instant::now() < it.1) {
             return found.clone();

@@ -110,6 +110,20 @@ impl Server {
         &self.url
     }
 
+    /// Returns why nobody may be able to log in now. Calls the identity provider.
+    pub async fn warnings(&self) -> Vec<String> {
+        let Users::People(people) = &*self.users else {
+            return Vec::new();
+        };
+        let failure = people.oidc.endpoints().await.err();
+        let mut warnings = Vec::from_iter(failure.map(|why| format!("nobody can log in: {why}")));
+        if self.acceptor.is_none() && self.url.starts_with("https://") {
+            let why = "the console serves plain HTTP: give it --tls-cert, or a proxy with TLS";
+            warnings.push(why.to_owned());
+        }
+        warnings
+    }
+
     /// Accepts connections, and never returns.
     pub async fn run(self) {
         match &*self.users {

@@ -26,6 +26,9 @@ pub enum OpsError {
         tried: String,
         status_command: String,
     },
+    /// A file or the identity provider has given no password or token. Holds the cause.
+    #[error("{0}; check the table [login] and the variables SEAM_LOGIN_*")]
+    NoSecret(String),
     /// metad lists no node of this name.
     #[error("there is no node {0:?}; `seam nodes` lists the nodes")]
     UnknownNode(String),

@@ -3,6 +3,7 @@
 
 use crate::activity;
 use crate::error::{OpsError, Result};
+use seamlog::unstable::NO_SECRET;
 use seamlog::{Client, ClientConfig, ErrorCode, Peer};
 use seamlog_wire::units::{UnitError, parse_duration};
 use std::time::Duration;
@@ -101,6 +102,10 @@ impl Tier {
             answer = self.ask(client, |error| cause = error) => return answer,
             Some(()) = any => return Ok(()),
             () = sleep(wait) => {}
+        }
+        if let Some(at) = cause.find(NO_SECRET) {
+            let why = cause[at..].strip_suffix(')').unwrap_or_default();
+            return Err(OpsError::NoSecret(why.to_owned()));
         }
         let status_command = match config.dev.and_then(|dev| dev.dir) {
             Some(dir) => format!("seam dev status --dir {dir:?}"),

@@ -68,6 +68,7 @@ impl Console {
         };
         let server = Server::bind(&session::prepare(global)?, options).await?;
         seam_ops::activity::clear();
+        crate::output::warn(&server.warnings().await);
         let mut signals = Signals::watch()?;
         let url = server.url();
         out.json_or_line(

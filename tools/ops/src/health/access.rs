@@ -2,7 +2,7 @@
 //! reach their identity provider.
 
 use super::Finding;
-use seamlog::unstable::{RouterLoad, Status};
+use seamlog::unstable::{HealthState, RouterLoad, Status};
 use seamlog_wire::codec::OLDEST_LEVEL;
 use seamlog_wire::finding::FindingCode::{
     AclsNotEnforced, AdminsMisconfigured, IssuerFailing, PrincipalUnmatchable, TokensRefused,
@@ -79,7 +79,11 @@ pub fn issuer_findings(routers: &[RouterLoad]) -> Vec<Finding> {
         let error = &routers[0].1.error;
         let summary = format!("{names} cannot get the keys of {issuer} ({error}), and {effect}");
         let remedy = "check the identity provider, the way to it, and [oidc] in router.toml";
-        Finding::new(code, summary, remedy)
+        let finding = Finding::new(code, summary, remedy);
+        match has_no_keys {
+            true => finding.making(HealthState::NeedsOperator, "tokens are refused"),
+            false => finding,
+        }
     });
     findings.collect()
 }

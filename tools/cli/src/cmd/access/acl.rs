@@ -227,6 +227,14 @@ pub async fn warn_of_unknown_user(admin: &Operator, principal: &str) -> Result<(
              the routers' oidc.prefix"
         )]);
     }
+    let last_part = principal.rsplit_once(',').unwrap_or_default().1;
+    if last_part.starts_with("CN=") && !principal.starts_with("User:CN=") {
+        warn(&[
+            "Kafka writes a subject in the reverse of openssl's order, so CN usually comes first; \
+             compare with `seam access whoami --certificate FILE`"
+                .to_owned(),
+        ]);
+    }
     Ok(())
 }
 

@@ -61,9 +61,9 @@ pub fn words(names: CertificateNames) -> &'static str {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The switch and the new ACLs are one change. It is refused while an ACL that denies something to a
-certificate could stop matching: name that certificate, or remove the ACL first. Clients whose
-principal changes connect again. Seamlog's own certificates have only a common name, so they keep
-their principals. See docs/operating/login.md.
+common name gets no subject: name all certificates with that name, or remove the ACL first. Clients
+whose principal changes connect again. Seamlog's own certificates have only a common name, so they
+keep their principals. See docs/operating/login.md.
 
 Examples:
   seam access certificate-names subject --certificate reports.crt --certificate billing.crt
@@ -101,6 +101,7 @@ impl Switch {
         let names = words(self.names);
         if info.certificate_names != self.names {
             warn(&self.effects(&heirs, &holders));
+            warn(&self.narrowed_denials(&heirs, &acls));
             self.consent
                 .ask(&format!("name certificates by their {names}"))?;
         }
@@ -217,6 +218,24 @@ impl Switch {
             acl.with_context(|| format!("{}:{number}", file.display()))
         };
         lines.map(parse).collect()
+    }
+
+    /// Returns a sentence for each denial that will hold for fewer certificates. The cluster does
+    /// not know which certificates exist, so only the operator can tell whether one is missing.
+    fn narrowed_denials(&self, heirs: &Heirs, acls: &[Acl]) -> Vec<String> {
+        let is_narrowed = |acl: &&Acl| {
+            self.names == CertificateNames::Subject
+                && acl.effect == Effect::Deny
+                && heirs.contains_key(&acl.principal)
+        };
+        let sentence = |acl: &Acl| {
+            let subjects = Vec::from_iter(heirs[&acl.principal].clone()).join(" and ");
+            printable(&format!(
+                "`{acl}` will hold only for {subjects}: name each other certificate with that \
+                 common name too, or it is denied nothing"
+            ))
+        };
+        acls.iter().filter(is_narrowed).map(sentence).collect()
     }
 
     /// Returns a sentence for each principal of a certificate that has ACLs or a quota.
