@@ -1,6 +1,7 @@
 //! The command line and the `main` function of the `segd` program.
 
 use crate::bucket::{BucketMetrics, ObjectError, Remote, fetch_backup};
+use crate::control::disk_restart::{self, DiskRestart};
 use crate::control::registration::Exit;
 use crate::process::config::{BucketConfig, SegdConfig};
 use crate::server::Server;
@@ -15,7 +16,7 @@ use std::io::Write;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A Seamlog storage node. It stores replicas of segments, and serves appends and reads over QUIC.
 #[derive(Parser)]
@@ -64,6 +65,8 @@ pub fn main() -> anyhow::Result<()> {
     }
     let mut config: SegdConfig = settings.load_or_wait()?;
     config.without_journal |= args.without_journal;
+    // The operator has given up the journal of an earlier run, and not this one.
+    config.without_journal &= disk_restart::count() == 0;
     seamlog_service::runtime(config.limits.threads)?.block_on(serve(config))
 }
 
@@ -125,12 +128,29 @@ async fn serve(config: SegdConfig) -> anyhow::Result<()> {
     let stop_limit = Duration::from_millis(config.limits.stop_ms);
     let (telemetry, stop) = seamlog_service::init("segd", &config.name, stop_limit)?;
     let name = config.name.clone();
+    let data_dir = config.data_dir.clone();
     let started = Server::start(config).await;
-    let mut server = started.with_context(|| format!("{name} cannot start"))?;
+    let mut server = match started.with_context(|| format!("{name} cannot start")) {
+        Ok(server) => server,
+        Err(error) => return Err(start_later(error).await),
+    };
+    let since = Instant::now();
+    let disk_failure = server.disk_failure();
+    let disk_returns = async {
+        disk_failure.await;
+        let restart = DiskRestart::after(since.elapsed());
+        restart.until_disk_works(data_dir).await;
+        restart
+    };
     seamlog_work::spawn(seamlog_service::ready::announce(server.ready_check()));
+    let mut disk_restart = None;
     let exit = tokio::select! {
         () = stop => None,
         exit = server.refused() => Some(exit),
+        restart = disk_returns => {
+            disk_restart = Some(restart);
+            Some(Exit::Restart("the disk works again, so this node restarts".to_owned()))
+        }
     };
     match &exit {
         Some(Exit::Refused(why)) => {
@@ -143,7 +163,21 @@ async fn serve(config: SegdConfig) -> anyhow::Result<()> {
     telemetry.shutdown().await;
     match exit {
         Some(Exit::Refused(why)) => anyhow::bail!("metad refuses {name}: {why}"),
-        Some(Exit::Restart(_)) => Err(seamlog_service::start_again()),
+        Some(Exit::Restart(_)) => {
+            Err(disk_restart.map_or_else(seamlog_service::start_again, DiskRestart::run))
+        }
         None => Ok(()),
     }
+}
+
+/// Repeats a start that the disk has failed, after a backoff. A supervisor might repeat it every
+/// two seconds. Returns any other `error` at once.
+async fn start_later(error: anyhow::Error) -> anyhow::Error {
+    let Some(restart) = DiskRestart::after_failed_start(&error) else {
+        return error;
+    };
+    let backoff = restart.backoff();
+    tracing::error!(?backoff, "{error:#}; this node starts again after a wait");
+    tokio::time::sleep(backoff).await;
+    restart.run()
 }

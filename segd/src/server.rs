@@ -46,8 +46,8 @@ use tokio_util::sync::CancellationToken;
 /// The node stops reading from routers and other nodes while this many messages wait for it.
 const INPUT_QUEUE: usize = 8192;
 /// The advice that is logged when the journal fails.
-const REMEDY: &str = "This node acknowledges nothing until it is restarted. Repair the disk \
-    of data_dir; if its content is lost, restart with an empty data_dir";
+const REMEDY: &str = "This node acknowledges nothing until the disk of data_dir works again. If \
+    the disk's content is lost, restart the node with an empty data_dir";
 
 /// A running node.
 pub struct Server {
@@ -304,6 +304,14 @@ impl Server {
             Ok(why) => why,
             Err(_) => std::future::pending().await,
         }
+    }
+
+    /// Returns a future that completes when a write or a sync has failed the journal.
+    pub fn disk_failure(&self) -> impl Future<Output = ()> + use<> {
+        let failure = CancellationToken::new();
+        let failed = failure.clone();
+        self.store.journal().on_failure(move |_| failed.cancel());
+        failure.cancelled_owned()
     }
 
     /// Returns the check behind `/readyz`.

@@ -11,7 +11,8 @@ SHORT = ("bad_input::", "bucket::a_", "recoveries::", "restarts::", "strangers::
 SLOW = ("disk_space::", "greedy_tenants::", "many_ranges::", "old_reads::", "replay::",
         "slow_group::", "soft_mark::", "stalled_readers::", "::a_coordinator_dies",
         "::a_full_disk_is_left", "::disks_nodes_and_members", "::killed_successors",
-        "::lost_packets", "::records_come_back_in_order", "::transactions_stay_atomic")
+        "::lost_packets", "::records_come_back_in_order", "::transactions_stay_atomic",
+        "failed_disks::")
 
 READS_PROGRAMS = pytest.mark.reads(*(BIN / name for name in [*PROGRAM_NAMES, "baddisk"]))
 

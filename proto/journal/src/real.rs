@@ -239,8 +239,11 @@ impl DiskFile for RealFile {
         }
     }
 
+    /// Linux marks the pages of a failed sync as clean and keeps them, so a later process would
+    /// read bytes that the disk lacks. They are therefore dropped.
     fn sync_data(&self) -> io::Result<()> {
-        self.file.sync_data()
+        let synced = self.file.sync_data();
+        synced.inspect_err(|_| self.drop_cache(0..i64::MAX as u64))
     }
 
     #[cfg(target_os = "linux")]

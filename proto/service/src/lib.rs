@@ -23,4 +23,4 @@ pub mod settings;
 mod start;
 pub mod throttle;
 
-pub use start::{STOP_LIMIT, init, runtime, start_again};
+pub use start::{STOP_LIMIT, init, runtime, start_again, start_again_with};

@@ -115,11 +115,17 @@ fn watch_signals(stop_limit: Duration) -> std::io::Result<impl Future<Output = (
 /// Replaces this process with a new run of the same command line, under the same process id.
 /// Returns only if that fails. Exits instead if a signal has asked the process to stop.
 pub fn start_again() -> anyhow::Error {
+    start_again_with(&[])
+}
+
+/// Like [`start_again`], and sets these environment variables for the new run.
+pub fn start_again_with(variables: &[(&str, &str)]) -> anyhow::Error {
     if STOPPING.load(Ordering::SeqCst) {
         std::process::exit(0);
     }
     let mut args = std::env::args_os();
     let program = args.next().unwrap_or_default();
-    let error = std::process::Command::new(program).args(args).exec();
+    let mut command = std::process::Command::new(program);
+    let error = command.args(args).envs(variables.iter().copied()).exec();
     anyhow::Error::new(error).context("this process must start again, and cannot do so itself")
 }

@@ -5,6 +5,7 @@
 //! node therefore replaces the journal with an empty one ("gives it up") only if an operator or,
 //! for a corrupt one, metad's leader allows it.
 
+use crate::control::disk_restart;
 use crate::control::identity::{self, IdentityFile};
 use crate::process::config::SegdConfig;
 use crate::store::{Store, StoredReplicas, segment_of};
@@ -97,6 +98,11 @@ pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<Dat
                 if_bad = BadJournal::Delete;
                 continue;
             }
+            // A disk that has just failed may well be readable again soon.
+            Ok(answer) if answer.allowed && disk_restart::count() > 0 => format!(
+                "it has the only copy of {:?}; restart this node to set it aside",
+                answer.unprotected
+            ),
             Ok(answer) if answer.allowed => {
                 tracing::error!(
                     topics = ?answer.unprotected,

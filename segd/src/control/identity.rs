@@ -12,7 +12,7 @@ use segd_core::identity::Identity;
 use std::io;
 use std::sync::Arc;
 
-const NAME: &str = "identity";
+pub const NAME: &str = "identity";
 
 /// Reads the file in `dir`. `None` if it is missing, unreadable or corrupt. Fails if permission
 /// is denied, or if the file is intact but does not decode.

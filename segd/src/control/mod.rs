@@ -2,6 +2,7 @@
 //! metad that it keeps.
 
 pub mod data_dir;
+pub mod disk_restart;
 pub mod identity;
 pub mod inventory;
 pub mod meta_backup;

@@ -267,7 +267,7 @@ impl NodeLoop {
                 } = self;
                 if let Err(error) = store.persist(token, segment, &writes, durability, completions)
                 {
-                    tracing::error!(%error, "a journal append failed; restart this node");
+                    tracing::error!(%error, "a journal append failed");
                     self.inbox.push(Input::JournalFailed);
                 }
             }

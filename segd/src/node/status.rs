@@ -1,6 +1,7 @@
 //! Disk statistics for `/metrics` and `/status`. Both hold the store weakly, so a stopped node
 //! releases its directory.
 
+use crate::control::disk_restart;
 use crate::process::health::NodeHealth;
 use crate::store::Store;
 use seamlog_service::metrics::{Registry, raise_to};
@@ -28,6 +29,8 @@ seamlog_service::metric_struct! {
         segment_files_queued_bytes: Gauge,
         /// Bytes of deleted files that the node has not freed yet
         trash_bytes: Gauge,
+        /// Restarts in a row after failures of the disk
+        disk_restarts: Gauge,
     }
 }
 
@@ -36,6 +39,7 @@ seamlog_service::metric_struct! {
 pub fn register(registry: &Registry, store: &Arc<Store>) {
     let store = Arc::downgrade(store);
     let disk = DiskMetrics::new(registry);
+    disk.disk_restarts.set(disk_restart::count().into());
     registry.on_scrape(move || {
         let Some(store) = store.upgrade() else { return };
         let stats = store.journal().stats();

@@ -136,7 +136,7 @@ impl NodeHealth {
     /// `Ok` text.
     pub fn check(&self) -> Result<String, String> {
         if self.disk_failed.load(Ordering::Relaxed) {
-            return Err("the journal failed: see this node's log, then restart it".to_owned());
+            return Err("the journal failed: this node waits until its disk works".to_owned());
         }
         if self.reach.is_unreached() {
             return Err("no other node reaches this one: correct `advertise`".to_owned());

@@ -140,7 +140,7 @@ pub fn node_activity(node: &NodeInfo) -> Option<String> {
              add a node and run `seam nodes remove {name}`"
         )
     } else if node.disk_failed {
-        format!("the disk of {name} has failed: repair or replace it, and restart the node")
+        format!("the disk of {name} has failed: repair or replace it")
     } else if copies.to_repair > 0 {
         let left = work_left(copies.bytes_left, copies.seconds_left);
         let pace = bytes_rough(copies.repair_bytes_per_s);

@@ -58,7 +58,7 @@ impl Attempt<'_> {
     }
 
     /// Applies `fault` to the primary's disk for `--pause`, and heals it. Restarts the node after
-    /// a failing disk, which takes it out of service.
+    /// a failing disk, because its own restarts come later with each round.
     pub(super) async fn bad_disk(&mut self, fault: DiskFault) -> Result<()> {
         let primary = &self.aim_at_head().await?[0];
         self.hit(primary, |lab| lab.break_disk(primary, fault))?;

@@ -21,6 +21,7 @@ mod docs;
 mod erasure;
 mod exactly_once;
 mod explain;
+mod failed_disks;
 mod faults;
 mod full_disks;
 mod greedy_tenants;

@@ -157,7 +157,7 @@ fn of_node(node: &NodeInfo) -> Option<Finding> {
         return None;
     }
     Some(if node.disk_failed && !node.leaving {
-        let remedy = "repair or replace it, and restart the node";
+        let remedy = "repair or replace it; the node returns once its disk works";
         new(DiskFailed, format!("the disk of {name} has failed"), remedy)
             .making(NeedsOperator, "disk failed")
     } else if node.state == NodeStatus::Silent {
