@@ -46,7 +46,8 @@ pub enum ErrorCode {
     AlreadyExists,
     /// A service has failed, or the client and the service do not understand each other.
     Internal,
-    /// Too few of the nodes that the request needs have room. The detail names the full ones.
+    /// Too few of the nodes that the request needs have room, or the topic's creator has used up
+    /// its quota of stored bytes. The detail says which.
     DiskFull,
     /// No live node can serve some records. The detail names the nodes that had them.
     NoCopy {

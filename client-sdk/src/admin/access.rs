@@ -77,6 +77,8 @@ pub struct Quota {
     pub changes_per_s: Option<u64>,
     /// The rolls a second in the topics that it has created.
     pub rolls_per_s: Option<u64>,
+    /// The most bytes in the topics that it has created. Each record counts once, as it is stored.
+    pub stored_bytes: Option<u64>,
 }
 
 /// Copies a quota into the struct `$to`, which has the same fields.
@@ -88,6 +90,7 @@ macro_rules! copy_quota {
             ranges: $from.ranges,
             changes_per_s: $from.changes_per_s,
             rolls_per_s: $from.rolls_per_s,
+            stored_bytes: $from.stored_bytes,
         }
     };
 }

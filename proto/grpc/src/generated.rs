@@ -131,6 +131,12 @@ pub struct HeartbeatResponse {
     /// All reachable nodes that take no appends for lack of room.
     #[prost(message, repeated, tag = "40")]
     pub full_disks: ::prost::alloc::vec::Vec<FullDisk>,
+    /// The topics whose creator has used up its stored bytes.
+    #[prost(uint64, repeated, tag = "41")]
+    pub full_topic_ids: ::prost::alloc::vec::Vec<u64>,
+    /// Some topic counts against a quota of stored bytes.
+    #[prost(bool, tag = "42")]
+    pub wants_head_sizes: bool,
     /// The interval at which the leader expects heartbeats; 0 if not told.
     #[prost(uint64, tag = "57")]
     pub heartbeat_ms: u64,

@@ -45,7 +45,8 @@ pub enum ErrorCode {
     InvalidArgument,
     AlreadyExists,
     Internal,
-    /// Too few of the nodes that the request needs have room. The detail names the full ones.
+    /// Too few of the nodes that the request needs have room, or the topic's creator has used up
+    /// its quota of stored bytes. The detail says which.
     DiskFull,
     /// No live node can serve the offset `from`. Offsets up to `end`, the end of its segment, may
     /// be affected; `None` if that segment is open. The detail names the nodes that had them.

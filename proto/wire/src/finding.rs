@@ -50,6 +50,7 @@ pub enum FindingCode {
     LinkDown,
     TokensRefused,
     IssuerFailing,
+    StorageQuotaFull,
     RecordsLost,
     RangeStuck,
     RangeUnserved,
@@ -120,7 +121,7 @@ impl FindingCode {
             | AclsNotEnforced | AdminsMisconfigured | ZoneIndispensable | DiskFilling
             | BucketFailing | BucketReadOnly | BucketBehind | ObjectsCorrupt | BucketPublic
             | NodeRemoved | ManySegments | ManyTransactionalIds | BulkUnreachable
-            | PrincipalUnmatchable | IssuerFailing | Waiting => Severity::Warning,
+            | PrincipalUnmatchable | IssuerFailing | StorageQuotaFull | Waiting => Severity::Warning,
             ObjectsOrphaned | NodeFilling | RepairDelayed | Verifying | NodeLeaving
             | SegmentsCrowded | InventoryPending | SingleCopy | MixedReleases
             | UpgradeUnfinished => Severity::Info,

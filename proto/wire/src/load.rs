@@ -3,7 +3,7 @@
 //!
 //! The *work* of an append is its size plus [`BATCH_WORK`], in bytes.
 
-use crate::RangeId;
+use crate::{RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 
 /// What a batch costs a node apart from its bytes.
@@ -26,6 +26,9 @@ pub struct LoadReport {
     /// thread had work, the time in which its disk held appends up, and its use of its cgroup's
     /// limit on CPU time.
     pub busy_percent: u8,
+    /// The size of each segment whose primary the node is, if the leader has asked for that.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub head_sizes: Vec<(SegmentId, u64)>,
 }
 
 /// A node's load as operators see it, averaged over a few seconds.

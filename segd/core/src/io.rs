@@ -302,7 +302,7 @@ pub enum Counter {
     Resends,
     /// An append was refused because too many bytes were held back or unacknowledged.
     Overloaded,
-    /// An append was refused because too few replicas have room.
+    /// An append was refused because too few replicas have room, or for a quota.
     DiskFull,
     /// This node started a recovery as its agent.
     RecoveryStarted,

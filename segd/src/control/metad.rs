@@ -81,8 +81,10 @@ impl MetadLink {
                     Ok(answer) => {
                         self.health.metad_answered(&answer);
                         self.health.clock.set(&answer, session.round_trip());
-                        self.health.space.lock().full_disks =
-                            Some((answer.full_disks, Instant::now()));
+                        let mut space = self.health.space.lock();
+                        space.full_disks = Some((answer.full_disks, Instant::now()));
+                        space.full_topic_ids = answer.full_topic_ids;
+                        space.wants_head_sizes = answer.wants_head_sizes;
                         (answer.orders, answer.heartbeat_ms)
                     }
                     Err(why) => break why,

@@ -39,6 +39,7 @@ impl LoadMeter {
             ranges: node.take_range_work(),
             stored_bytes: bytes,
             busy_percent: (busy_us * 100 / over_us).min(100) as u8,
+            head_sizes: Vec::new(),
         })
     }
 }

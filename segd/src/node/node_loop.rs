@@ -81,12 +81,13 @@ impl NodeLoop {
                 let limit = self.background.limit_bytes_per_s().unwrap_or(0);
                 self.counters.background_limit_bytes.set(limit as i64);
                 let report = meter.report(now, &mut self.runner.machine, &self.background);
-                if let Some(report) = &report {
+                if let Some(mut report) = report {
                     self.counters.busy_percent.set(report.busy_percent.into());
                     self.counters.stored_bytes.inc_by(report.stored_bytes);
-                }
-                if report.is_some() {
-                    *self.health.load_report.lock() = report;
+                    if self.health.space.lock().wants_head_sizes {
+                        report.head_sizes = self.runner.machine.head_sizes();
+                    }
+                    *self.health.load_report.lock() = Some(report);
                 }
                 self.take(NodeEvent::Input(Input::CheckIdle));
                 self.settle();

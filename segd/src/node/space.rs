@@ -7,7 +7,7 @@ use crate::process::inbox::Inbox;
 use crate::store::Store;
 use seamlog_service::metrics::Registry;
 use seamlog_transport::clock::Clock;
-use seamlog_wire::NodeId;
+use seamlog_wire::{NodeId, TopicId};
 use seamlog_wire::space::{SpaceGauge, SpaceLevel, SpaceReport};
 use segd_core::io::{DiskRoom, Input};
 use std::sync::Arc;
@@ -75,7 +75,9 @@ pub async fn watch(
         let listed = health.space.lock().full_disks.clone();
         let listed = listed.filter(|(_, at)| at.elapsed() < period * LIST_HEARTBEATS);
         let listed = listed.into_iter().flat_map(|(disks, _)| disks);
+        let full_topics = health.space.lock().full_topic_ids.clone();
         let room = DiskRoom {
+            full_topics: full_topics.into_iter().map(TopicId).collect(),
             is_full: report.disk.level == SpaceLevel::Full,
             is_exhausted: is_out && !journal.has_spare,
             full_nodes: listed.map(|disk| NodeId(disk.node_id)).collect(),

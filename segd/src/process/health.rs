@@ -37,6 +37,9 @@ pub struct SpaceNews {
     pub report: SpaceReport,
     /// The full disks in the leader's latest answer, and when that arrived.
     pub full_disks: Option<(Vec<FullDisk>, Instant)>,
+    /// The topics over a quota in that answer. While metad is down, nothing frees their space.
+    pub full_topic_ids: Vec<u64>,
+    pub wants_head_sizes: bool,
 }
 
 /// Shared by the node loop, the session with metad and the HTTP server.

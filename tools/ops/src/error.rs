@@ -113,6 +113,7 @@ impl OpsError {
             }
             Self::RemovalNotUndone { source, .. } => source.code(),
             Self::Unreachable { .. }
+            | Self::NoSecret(_)
             | Self::UnknownNode(_)
             | Self::CannotScale(_)
             | Self::TooFewNodes { .. }

@@ -3,13 +3,19 @@
 use super::Operator;
 use crate::error::Error;
 use seamlog_wire::admin::request;
-use seamlog_wire::policy::{PolicyChange, PolicyChanged, Quota};
+use seamlog_wire::policy::{PolicyChange, PolicyChanged, Quota, StorageUse};
 
 impl Operator {
     /// Returns each principal that has a quota, with that quota. The quota of `User:*` is the
     /// default for each limit that a principal's own quota lacks. Needs Describe on the cluster.
     pub async fn list_quotas(&self) -> Result<Vec<(String, Quota)>, Error> {
         self.read("list quotas", request::ListQuotas).await
+    }
+
+    /// Returns what each principal stores that has a quota of stored bytes, and has created a
+    /// topic. The figures are up to two seconds old. Needs Describe on the cluster.
+    pub async fn list_storage_use(&self) -> Result<Vec<(String, StorageUse)>, Error> {
+        self.read("list stored bytes", request::ListStorageUse).await
     }
 
     /// Replaces the quota of `principal`, such as `User:CN=billing`, also for its open streams.

@@ -7,11 +7,11 @@
 //! that the range should have, and proposes the next missing step. Periodic ticks go round all
 //! ranges, so a lost event delays a roll but never blocks it.
 //!
-//! Eight parts make the decisions: `nodes`, `rolls`, `recoveries`, `copies`, `bucket`, `balance`,
-//! `retention` and `compaction`. A part keeps its fields private. It gets a `Context` to read, the
-//! `Outbox` to act, and shared references to the parts that it reads. Only this file, `admin`,
-//! `applied`, `reports`, `queries` and `waits` have the whole planner, and they pass each event to
-//! the parts.
+//! Nine parts make the decisions: `nodes`, `rolls`, `recoveries`, `copies`, `bucket`, `balance`,
+//! `retention`, `compaction` and `storage`. A part keeps its fields private. It gets a `Context` to
+//! read, the `Outbox` to act, and shared references to the parts that it reads. Only this file,
+//! `admin`, `applied`, `reports`, `queries` and `waits` have the whole planner, and they pass each
+//! event to the parts.
 
 mod admin;
 mod applied;
@@ -31,6 +31,7 @@ mod requests;
 mod retention;
 mod rolls;
 mod schedule;
+mod storage;
 mod waits;
 
 pub use bucket::BucketSettings;
@@ -38,6 +39,7 @@ pub use copies::{InventoryPage, RepairSettings};
 pub use io::*;
 pub use nodes::NodeReport;
 pub use queries::Backlog;
+pub use storage::Storage;
 
 use crate::{Command, Meta, PlannerTiming};
 use balance::Balance;
@@ -70,6 +72,7 @@ pub struct Planner {
     bucket: Bucket,
     balance: Balance,
     compaction: Compaction,
+    storage: Storage,
     /// When the planner ticks next.
     next_tick: Tick,
     /// When the planner goes on with the ranges that its last step has left, if any.
@@ -264,6 +267,7 @@ impl Planner {
         self.rolls.expire_turns(cx);
         self.rolls.expire_quota_waits(cx);
         self.rolls.expire_renewals(cx);
+        self.storage.tick(cx);
         self.nodes.commit_journal_ends(cx, &mut self.out);
         let (ranges, ends_round) = self.out.schedule.start_tick(cx.meta);
         if ends_round {
@@ -382,6 +386,7 @@ impl Planner {
         let repairing = BTreeSet::from_iter(std::mem::take(&mut inventory.repairing));
         let silent = std::mem::take(&mut inventory.silent_peers);
         if let Some(report) = inventory.load.take() {
+            self.storage.on_report(cx, node, &report.head_sizes);
             let lagging = inventory.lagging.iter().map(|(_, follower)| *follower);
             self.nodes
                 .on_load(cx, node, &report, !repairing.is_empty(), lagging);

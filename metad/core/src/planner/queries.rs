@@ -101,6 +101,10 @@ impl Planner {
         self.nodes.largest_topics(cx, id)
     }
 
+    pub fn storage(&self) -> &super::Storage {
+        &self.storage
+    }
+
     /// Returns the reachable nodes whose disk is full.
     pub fn full_disks(&self, now: Tick, meta: &Meta) -> Vec<NodeId> {
         let cx = self.context(now, meta);

@@ -89,6 +89,15 @@ impl Planner {
             );
             waits.push(lasting(NodeRemoved, vec![name.to_owned()], why));
         }
+        for (user, used) in self.storage.uses().iter().filter(|it| it.1.is_full()) {
+            let why = format!(
+                "{user} stores {} and may store {}, so its topics take no appends: delete some of \
+                 its records, or run `seam quota set '{user}' --stored-bytes SIZE`",
+                bytes_rough(used.bytes),
+                bytes_rough(used.limit)
+            );
+            waits.push(passing(StorageQuotaFull, Vec::new(), why));
+        }
         // The nodes' copies do not depend on the bucket, so their state ignores most of these.
         for (code, nodes, why) in self.bucket.troubles(cx, &self.copies) {
             let needs_operator = !matches!(code, BucketFailing | BucketBehind | ObjectsCorrupt);

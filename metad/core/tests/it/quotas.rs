@@ -2,8 +2,10 @@
 
 use crate::common::*;
 use crate::rig::*;
-use metad_core::{Answer, Command, PlannerTiming, ReplyId};
-use seamlog_wire::NodeId;
+use metad_core::{Answer, Command, Input, InventoryPage, PlannerTiming, ReplyId};
+use seamlog_wire::{Incarnation, NodeId};
+use seamlog_wire::copies::Inventory;
+use seamlog_wire::load::LoadReport;
 use seamlog_wire::admin::AdminChange;
 use seamlog_wire::policy::{EVERYBODY, PolicyChange, Quota};
 
@@ -89,4 +91,49 @@ fn a_drain_waits_for_no_quota() {
     let node = NodeId(rig.primary(20));
     rig.call(AdminChange::DrainNode { node, drain: true });
     rig.run_until(3_000, |rig| rig.ready_successor(20).is_some());
+}
+
+#[test]
+fn a_head_counts_once_against_the_stored_bytes_of_its_creator() {
+    let mut rig = Rig::with_timing(4, PlannerTiming::default());
+    let quota = Quota {
+        stored_bytes: Some(1 << 30),
+        ..Quota::default()
+    };
+    let principal = EVERYBODY.to_owned();
+    let change = PolicyChange::SetQuota { principal, quota };
+    rig.commit(None, Command::ChangePolicy(vec![change]));
+    create(&mut rig, "User:a", "first", 1);
+    rig.run_until(1000, |rig| rig.meta.counters().used == 1);
+    let head = rig.view(1);
+    let report = |rig: &mut Rig, node: NodeId, number: u64| {
+        let load = Some(LoadReport {
+            head_sizes: vec![(head.spec.id, 1 << 30)],
+            ..LoadReport::default()
+        });
+        let page = InventoryPage {
+            node,
+            incarnation: Incarnation(1),
+            session: rig.sessions[&node.0],
+            number,
+            inventory: Inventory {
+                load,
+                ..Inventory::default()
+            },
+        };
+        let reply = rig.reply();
+        rig.input(Input::Inventory(page, reply));
+        rig.advance(2_000);
+        rig.planner.storage().full_topics().to_vec()
+    };
+    assert_eq!(report(&mut rig, head.spec.replicas[1], 0), []);
+    assert_eq!(report(&mut rig, head.spec.primary(), 0), [head.spec.topic]);
+
+    // The seal tells the true size, which is small, and the late report counts no more.
+    rig.prepare_successor(1);
+    let next = rig.ready_successor(1).expect("prepared");
+    assert!(rig.seal(1, 0..10, next));
+    assert_eq!(report(&mut rig, head.spec.primary(), 1), []);
+    let stored = rig.planner.storage().uses()["User:a"].bytes;
+    assert_eq!(stored, SEGMENT_BYTES);
 }

@@ -133,6 +133,7 @@ fn needed_for_access(request: &AccessRequest) -> Need<'_> {
         AccessRequest::ListAcls(_)
         | AccessRequest::ListUsers
         | AccessRequest::ListQuotas
+        | AccessRequest::ListStorageUse
         | AccessRequest::Describe => Need::acl(Describe, Cluster),
         AccessRequest::Version => Need::Role(Action::ActAsRouter, Cluster),
         AccessRequest::Report(report) => {

@@ -31,6 +31,10 @@ impl AdminService {
                 let policy = self.current_policy().await?;
                 answer_to::<request::ListQuotas>(&Vec::from_iter(policy.quotas().clone()))
             }
+            AccessRequest::ListStorageUse => {
+                let uses = self.lock_current().await?.planner().storage().uses().clone();
+                answer_to::<request::ListStorageUse>(&Vec::from_iter(uses))
+            }
             AccessRequest::Describe => {
                 let policy = self.current_policy().await?;
                 answer_to::<request::DescribeAccess>(&AccessInfo {
@@ -85,11 +89,15 @@ impl AdminService {
         if changes.len() > MAX_CHANGES {
             return Err(invalid(InvalidPolicy::TooManyChanges));
         }
-        let renames = |it: &PolicyChange| matches!(it, PolicyChange::SetCertificateNames(_));
-        if changes.iter().any(renames)
+        let new_in_0_4 = changes.iter().find_map(|change| match change {
+            PolicyChange::SetCertificateNames(_) => Some("the names of certificates"),
+            PolicyChange::SetQuota { quota, .. } => quota.stored_bytes.and(Some("quotas of stored bytes")),
+            _ => None,
+        });
+        if let Some(what) = new_in_0_4
             && self.lock_current().await?.meta().format_level().number < LEVEL_OF_0_4
         {
-            let why = "the names of certificates need `seam cluster finish-upgrade` first";
+            let why = format!("{what} need `seam cluster finish-upgrade` first");
             return Err(bad_request(engine, why));
         }
         let changed = {

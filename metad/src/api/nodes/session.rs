@@ -93,13 +93,17 @@ async fn answer_heartbeat(
         stopping: beat.stopping,
     };
     let time = engine.node_clocks.cluster_time();
-    match engine.ask(|reply| Input::Heartbeat(heartbeat, reply)).await {
+    let answer = engine.ask(|reply| Input::Heartbeat(heartbeat, reply)).await;
+    let space = space_news(engine);
+    match answer {
         Answer::Heartbeat { known: true } => Ok(HeartbeatResponse {
             known: true,
             heartbeat_ms: engine.node_heartbeat_ms,
             cluster_unix_ms: time.unix_ms,
             time_agreed: time.agreed,
-            full_disks: full_disks(engine),
+            full_disks: space.full_disks,
+            full_topic_ids: space.full_topic_ids,
+            wants_head_sizes: space.wants_head_sizes,
             orders: crate::api::nodes::copies::exchange(engine, session, number, &beat).await?,
             // This comes last, so that it sees the copies which the heartbeat has listed.
             ..start_or_stop_news(engine, &beat)
@@ -132,11 +136,15 @@ fn start_or_stop_news(engine: &Engine, beat: &HeartbeatRequest) -> HeartbeatResp
     }
 }
 
-fn full_disks(engine: &Engine) -> Vec<FullDisk> {
+/// Returns an answer with only the fields about full disks and quotas of stored bytes.
+fn space_news(engine: &Engine) -> HeartbeatResponse {
     let guard = engine.lock();
-    let full = guard
-        .planner()
-        .full_disks(guard.now, guard.meta())
-        .into_iter();
-    full.map(|NodeId(node_id)| FullDisk { node_id }).collect()
+    let full = guard.planner().full_disks(guard.now, guard.meta());
+    let storage = guard.planner().storage();
+    HeartbeatResponse {
+        full_disks: Vec::from_iter(full.iter().map(|node| FullDisk { node_id: node.0 })),
+        full_topic_ids: Vec::from_iter(storage.full_topics().iter().map(|topic| topic.0)),
+        wants_head_sizes: !storage.uses().is_empty(),
+        ..Default::default()
+    }
 }

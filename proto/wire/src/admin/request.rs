@@ -13,7 +13,7 @@ use crate::health::{CheckFor, ClusterHealth, NodeCheck};
 use crate::loss::{self, LossConsent};
 use crate::members::{MemberAddr, MemberInfo, MembersRequest};
 use crate::policy::{
-    AccessInfo, AccessRequest, Acl, AclFilter, PolicyChange, PolicyChanged, Quota, RouterReport,
+    AccessInfo, AccessRequest, Acl, AclFilter, PolicyChange, PolicyChanged, Quota, RouterReport, StorageUse,
 };
 use crate::routers::{CheckIn, CheckedIn, RouterRegistration, RouterView};
 use crate::topic;
@@ -106,6 +106,7 @@ requests! {
     ListAcls { filter: AclFilter } -> Vec<Acl> = Self::Access(AccessRequest::ListAcls(filter));
     ListUsers -> Vec<String> = Self::Access(AccessRequest::ListUsers);
     ListQuotas -> Vec<(String, Quota)> = Self::Access(AccessRequest::ListQuotas);
+    ListStorageUse -> Vec<(String, StorageUse)> = Self::Access(AccessRequest::ListStorageUse);
     DescribeAccess -> AccessInfo = Self::Access(AccessRequest::Describe);
     PolicyVersion -> u64 = Self::Access(AccessRequest::Version);
     ReportAccess { report: RouterReport } -> () = Self::Access(AccessRequest::Report(report));

@@ -23,6 +23,8 @@ pub enum AccessRequest {
     Report(RouterReport),
     /// Asks for the newest [version](super::Policy::version). Only a router may send this.
     Version,
+    /// Asks what each principal stores that has a quota of stored bytes, and has created a topic.
+    ListStorageUse,
 }
 
 /// The answer to a change of the policy.

@@ -20,7 +20,7 @@ pub use admin::{
     AccessInfo, AccessRequest, PolicyChanged, REPORT_EVERY_MS, RouterReport, WouldRefuse,
 };
 pub use decide::{AccessDecision, Refusal};
-pub use quota::{ByteRate, Quota};
+pub use quota::{ByteRate, Quota, StorageUse};
 pub use subject::{CertificateNames, by_common_name, parse_subject, write_attribute};
 pub use user::{
     EVERYBODY, SaltKey, ScramHash, User, Verifier, check_principal, check_user_name, is_token_name,

@@ -16,6 +16,23 @@ pub struct Quota {
     pub changes_per_s: Option<u64>,
     /// The rolls a second in the topics that it has created.
     pub rolls_per_s: Option<u64>,
+    /// The most bytes in the topics that it has created. Each record counts once, as it is stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored_bytes: Option<u64>,
+}
+
+/// What a principal stores, beside its [`Quota::stored_bytes`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StorageUse {
+    pub bytes: u64,
+    pub limit: u64,
+}
+
+impl StorageUse {
+    /// Returns whether the principal's topics refuse appends.
+    pub fn is_full(self) -> bool {
+        self.bytes >= self.limit
+    }
 }
 
 /// One of the two byte rates of a [`Quota`].
@@ -33,6 +50,7 @@ impl Quota {
         ranges: Some(1_000),
         changes_per_s: Some(10),
         rolls_per_s: Some(10),
+        stored_bytes: None,
     };
 
     /// Takes each limit that is not set from `default`.
@@ -43,6 +61,7 @@ impl Quota {
             ranges: self.ranges.or(default.ranges),
             changes_per_s: self.changes_per_s.or(default.changes_per_s),
             rolls_per_s: self.rolls_per_s.or(default.rolls_per_s),
+            stored_bytes: self.stored_bytes.or(default.stored_bytes),
         }
     }
 

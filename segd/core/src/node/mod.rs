@@ -364,6 +364,13 @@ impl Node {
         self.queues.range_work.take()
     }
 
+    /// Returns the size of each segment that has records, and whose primary is this process.
+    pub fn head_sizes(&self) -> Vec<(SegmentId, u64)> {
+        let size = |id| Some((id, self.segments.get(&id)?.role.writer()?.marks().bytes()));
+        let sizes = self.primaries.iter().filter_map(|(_, id)| size(*id));
+        sizes.filter(|(_, bytes)| *bytes > 0).collect()
+    }
+
     /// Returns the segments whose replica may have lost acknowledged records in a crash, and
     /// therefore answers neither writers nor recovery agents. The shell saves this set for the next
     /// start.

@@ -1,4 +1,5 @@
-//! What a node refuses while its own disk, or those of its followers, are full (ADR 30).
+//! What a node refuses while its own disk, or those of its followers, are full (ADR 30), and while
+//! a topic is over a quota of stored bytes (ADR 130).
 //!
 //! Only records are refused. Headers, seal entries, promises and decisions still go to the journal,
 //! so rolls, recoveries and deletions continue.
@@ -6,7 +7,7 @@
 use super::context::Context;
 use super::{Node, Outbox};
 use seamlog_wire::meta::SegmentSpec;
-use seamlog_wire::{Epoch, ErrorCode, NodeId, WireError};
+use seamlog_wire::{Epoch, ErrorCode, NodeId, TopicId, WireError};
 use std::collections::BTreeSet;
 
 /// Which disks are full.
@@ -18,6 +19,8 @@ pub struct DiskRoom {
     pub is_exhausted: bool,
     /// The nodes that metad's leader lists as full.
     pub full_nodes: BTreeSet<NodeId>,
+    /// The topics whose creator has used up its quota of stored bytes.
+    pub full_topics: BTreeSet<TopicId>,
 }
 
 impl Node {
@@ -33,9 +36,15 @@ impl Node {
 }
 
 impl Context<'_> {
-    /// Returns the error for a new append, unless this primary and an ack quorum have room.
+    /// Returns the error for a new append, unless its topic, this primary and an ack quorum have
+    /// room.
     pub fn disk_full_error(&self, spec: &SegmentSpec) -> Option<WireError> {
         let room = &self.metadata.room;
+        if room.full_topics.contains(&spec.topic) {
+            let detail = "the topic's creator has used up its quota of stored bytes; delete records \
+                          or a topic, or ask an admin to raise it with `seam quota set`";
+            return Some(WireError::retry(ErrorCode::DiskFull, detail));
+        }
         let full = spec.replicas.iter().filter(|node| match **node == self.me {
             true => room.is_full,
             false => room.full_nodes.contains(node),

@@ -7,8 +7,8 @@ use segd_core::io::DiskRoom;
 fn fill(rig: &mut Rig, nodes: &[u32]) -> Effects {
     rig.input(Input::DiskRoom(DiskRoom {
         is_full: nodes.contains(&ME.0),
-        is_exhausted: false,
         full_nodes: nodes.iter().map(|id| NodeId(*id)).collect(),
+        ..DiskRoom::default()
     }))
 }
 
@@ -36,6 +36,26 @@ fn a_primary_takes_appends_while_it_and_an_ack_quorum_have_room() {
     }
     assert_eq!(fill(&mut rig, &[]).replicated_to(3), [(0..1, false)]);
     assert_eq!(rig.append(1, 100).writes(OLD).len(), 1);
+}
+
+#[test]
+fn a_topic_over_its_quota_takes_only_retries() {
+    let mut rig = Rig::writing(|_| ());
+    let list = |rig: &mut Rig, topic| {
+        rig.input(Input::DiskRoom(DiskRoom {
+            full_topics: [topic].into(),
+            ..DiskRoom::default()
+        }))
+    };
+    let topic = old(AS_FOLLOWER, open(Offset(0))).spec.topic;
+    list(&mut rig, seamlog_wire::TopicId(topic.0 + 1));
+    rig.append(0, 100);
+    rig.sync();
+    assert_eq!(rig.receive(1, OLD, stored(1)).acked_streams(), [1]);
+    list(&mut rig, topic);
+    let replies = format!("{:?}", rig.append(1, 100).replies());
+    assert!(replies.contains("quota of stored bytes"), "{replies}");
+    assert_eq!(rig.append(0, 100).acked_streams(), [1]);
 }
 
 #[test]

@@ -93,3 +93,58 @@ fn the_changes_of_a_tenant_wait_for_its_quota() {
     }
     assert!(began.elapsed() > Duration::from_secs(4));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn over_its_stored_bytes_a_tenant_can_do_all_but_append() {
+    let cluster = Cluster::up(SMALL);
+    let file = |tenant| format!("--config {tenant}/client.toml");
+    for tenant in ["shop", "till"] {
+        cluster.seam(&format!("access issue {tenant} --group {tenant}"));
+        let what = format!("--operation all --topic {tenant}* --transactional-id {tenant}*");
+        cluster.seam(&format!("acl add --principal User:CN={tenant} {what}"));
+        cluster.seam(&format!("{} topic create {tenant} --ranges 1", file(tenant)));
+    }
+    let shop = |line: &str| format!("{} {line}", file("shop"));
+    cluster.seam(&shop("topic create shop-open"));
+    cluster.seam("quota set User:* --stored-bytes 100KiB");
+    let config = ClientConfig::load(cluster.scratch().join("shop/client.toml"));
+    let client = Client::new(config.expect("it was issued")).expect("valid settings");
+    let mut producers = Vec::new();
+    for id in ["shop-commits", "shop-aborts"] {
+        let builder = client.transactional(id).timeout(Duration::from_secs(300));
+        producers.push(builder.build().await.expect("it may write"));
+    }
+    let mut open = Vec::new();
+    for (producer, value) in producers.iter_mut().zip(["kept", "dropped"]) {
+        let mut transaction = producer.begin().await.expect("begun");
+        let sent = transaction.send("shop-open", seamlog::Record::new(value));
+        sent.await.expect("taken").await.expect("there is room");
+        open.push(transaction);
+    }
+
+    // All of this stays in the head, whose size only its primary knows.
+    let large = String::from_iter((0..20_000).map(|_| format!("{:016x}", rand::random::<u64>())));
+    cluster.feed(&shop("produce shop"), &format!("{large}\n"));
+    until("the finding", || {
+        cluster.seam("status").contains("User:CN=shop stores")
+    });
+    let append = |text| cluster.run(&shop("produce shop"), text);
+    until("the refusal", || {
+        String::from_utf8_lossy(&append("late\n").stderr).contains("quota of stored bytes")
+    });
+    assert!(cluster.seam("quota usage").contains("refused"));
+    cluster.feed(&format!("{} produce till", file("till")), "other\n");
+    let read = cluster.seam(&shop("consume shop --group shop --from earliest"));
+    assert!(read.starts_with(&large));
+    assert_eq!(cluster.seam(&shop("consume shop --group shop")), "");
+    open.pop().expect("two").abort().await.expect("aborted");
+    open.pop().expect("two").commit().await.expect("committed");
+    until("the commit", || {
+        cluster.seam(&shop("consume shop-open")) == "kept\n"
+    });
+
+    let end = read.lines().count();
+    cluster.seam(&shop(&format!("topic delete-records shop --range 0 --before {end} --yes")));
+    until("room", || append("again\n").status.success());
+    assert_eq!(cluster.seam(&shop("consume shop")), "again\n");
+}

@@ -6,7 +6,7 @@ use crate::output::{Out, or_dash, printable};
 use crate::session;
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use seamlog_wire::policy::{PolicyChange, Quota};
+use seamlog_wire::policy::{PolicyChange, Quota, StorageUse};
 use seamlog_wire::units::{self, parse_bytes};
 use serde_json::{Value, json};
 
@@ -17,11 +17,16 @@ pub enum QuotaCommand {
 Examples:
   seam quota list")]
     List,
+    /// Show how much each principal stores that has a limit of stored bytes.
+    #[command(after_help = "\
+Examples:
+  seam quota usage")]
+    Usage,
     /// Set limits of a principal. Its other limits stay as they are.
     #[command(after_help = "\
 Examples:
   seam quota set User:CN=billing --producer-byte-rate 10MiB --consumer-byte-rate 30MiB
-  seam quota set 'User:*' --ranges 200")]
+  seam quota set 'User:*' --ranges 200 --stored-bytes 100GiB")]
     Set {
         /// User:CN=NAME for a certificate, User:NAME for a password, or User:* for the default.
         principal: String,
@@ -56,6 +61,9 @@ pub struct Limits {
     /// Rolls a second of all topics and groups that it has created.
     #[arg(long, value_name = "N")]
     rolls_per_s: Option<u64>,
+    /// The most bytes in all topics that it has created. Each record counts once, as it is stored.
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
+    stored_bytes: Option<u64>,
 }
 
 impl Limits {
@@ -66,6 +74,7 @@ impl Limits {
             ranges: self.ranges,
             changes_per_s: self.changes_per_s,
             rolls_per_s: self.rolls_per_s,
+            stored_bytes: self.stored_bytes,
         }
     }
 }
@@ -78,6 +87,7 @@ impl QuotaCommand {
         let find = |name: &str| quotas.iter().find(|it| it.0 == name).map(|it| it.1);
         let (principal, quota, done) = match &self {
             QuotaCommand::List => return print(&quotas, out),
+            QuotaCommand::Usage => return print_usage(&admin.list_storage_use().await?, out),
             QuotaCommand::Set { principal, limits } => {
                 access::warn_of_unknown_user(&admin, principal).await?;
                 let quota = limits.quota().or(find(principal).unwrap_or_default());
@@ -121,6 +131,7 @@ fn print(quotas: &[(String, Quota)], out: &mut Out) -> Result<()> {
             or_dash(quota.ranges),
             or_dash(quota.changes_per_s),
             or_dash(quota.rolls_per_s),
+            or_dash(quota.stored_bytes.map(units::bytes)),
         ]
     });
     out.table(
@@ -131,7 +142,26 @@ fn print(quotas: &[(String, Quota)], out: &mut Out) -> Result<()> {
             "RANGES",
             "CHANGES/S",
             "ROLLS/S",
+            "STORED",
         ],
         rows,
     )
+}
+
+fn print_usage(uses: &[(String, StorageUse)], out: &mut Out) -> Result<()> {
+    if out.is_json() {
+        let row = |(name, it): &(String, StorageUse)| {
+            json!({ "principal": name, "bytes": it.bytes, "limit": it.limit })
+        };
+        return out.json(&Vec::from_iter(uses.iter().map(row)));
+    }
+    if uses.is_empty() {
+        return out.line("no topic counts against a limit: see `seam quota set --help`");
+    }
+    let rows = uses.iter().map(|(principal, it)| {
+        let appends = if it.is_full() { "refused" } else { "taken" };
+        let [bytes, limit] = [it.bytes, it.limit].map(units::bytes_rough);
+        [printable(principal), bytes, limit, appends.to_owned()]
+    });
+    out.table(&["PRINCIPAL", "STORED", "LIMIT", "APPENDS"], rows)
 }

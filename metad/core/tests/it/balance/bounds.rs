@@ -138,6 +138,7 @@ fn an_absurd_report_breaks_nothing() {
             .collect(),
         stored_bytes: u64::MAX,
         busy_percent: u8::MAX,
+        head_sizes: vec![(seamlog_wire::SegmentId(u64::MAX), u64::MAX)],
     };
     (0..100).for_each(|_| world.heartbeat(1, Some(report.clone())));
     assert!(world.run(60) <= 6 * 9);

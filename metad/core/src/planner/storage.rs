@@ -1,0 +1,74 @@
+//! Counts the bytes in the topics of each principal that has a quota of stored bytes, and lists the
+//! topics whose primaries must refuse appends (ADR 130).
+
+use super::Context;
+use seamlog_wire::policy::StorageUse;
+use seamlog_wire::topic::is_internal;
+use seamlog_wire::{NodeId, SegmentId, Tick, TopicId};
+use std::collections::BTreeMap;
+
+/// Nodes report their heads this often, so counting more often would show little.
+const COUNT_EVERY_MS: u64 = 1_000;
+
+/// The leader's last count.
+#[derive(Debug, Default)]
+pub struct Storage {
+    /// The size of each head, as its primary has last reported it.
+    heads: BTreeMap<SegmentId, u64>,
+    next_count: Tick,
+    uses: BTreeMap<String, StorageUse>,
+    full_topics: Vec<TopicId>,
+}
+
+impl Storage {
+    /// Returns what each principal stores that has such a quota, and has created a topic.
+    pub fn uses(&self) -> &BTreeMap<String, StorageUse> {
+        &self.uses
+    }
+
+    /// Returns the topics of the principals that have used up their quota.
+    pub fn full_topics(&self) -> &[TopicId] {
+        &self.full_topics
+    }
+
+    /// Notes the `sizes` of those unsealed segments whose primary `node` is.
+    pub(super) fn on_report(&mut self, cx: Context<'_>, node: NodeId, sizes: &[(SegmentId, u64)]) {
+        let is_own = |(id, _): &(SegmentId, u64)| {
+            let segment = cx.meta.try_record(*id);
+            segment.is_ok_and(|it| it.state.is_unsealed() && it.primary() == node)
+        };
+        self.heads.extend(sizes.iter().copied().filter(is_own));
+    }
+
+    /// Counts anew, if that is due. The logs of groups are exempt, so that commits go on.
+    pub(super) fn tick(&mut self, cx: Context<'_>) {
+        if cx.now < self.next_count {
+            return;
+        }
+        let known = std::mem::take(self).heads;
+        self.next_count = cx.now.after_ms(COUNT_EVERY_MS);
+        let (meta, policy) = (cx.meta, cx.meta.policy());
+        if policy.quotas().values().all(|it| it.stored_bytes.is_none()) {
+            return;
+        }
+        let mut limited = Vec::new();
+        for (id, topic) in meta.live_topics().filter(|it| !is_internal(&it.1.name)) {
+            let owner = topic.owner.as_ref();
+            let limit = owner.and_then(|it| policy.quota_of(it).stored_bytes);
+            let Some((owner, limit)) = owner.zip(limit) else {
+                continue;
+            };
+            let unused = StorageUse { bytes: 0, limit };
+            let used = self.uses.entry(owner.clone()).or_insert(unused);
+            for range in topic.ranges.iter().map(|id| &meta.ranges[id]) {
+                let head = range.head.and_then(|id| Some((id, *known.get(&id)?)));
+                self.heads.extend(head);
+                let bytes = range.sealed_bytes.saturating_add(head.map_or(0, |it| it.1));
+                used.bytes = used.bytes.saturating_add(bytes);
+            }
+            limited.push((id, owner));
+        }
+        limited.retain(|(_, owner)| self.uses[*owner].is_full());
+        self.full_topics = limited.into_iter().map(|(id, _)| id).collect();
+    }
+}
