@@ -121,7 +121,9 @@ impl FindingCode {
             | AclsNotEnforced | AdminsMisconfigured | ZoneIndispensable | DiskFilling
             | BucketFailing | BucketReadOnly | BucketBehind | ObjectsCorrupt | BucketPublic
             | NodeRemoved | ManySegments | ManyTransactionalIds | BulkUnreachable
-            | PrincipalUnmatchable | IssuerFailing | StorageQuotaFull | Waiting => Severity::Warning,
+            | PrincipalUnmatchable | IssuerFailing | StorageQuotaFull | Waiting => {
+                Severity::Warning
+            }
             ObjectsOrphaned | NodeFilling | RepairDelayed | Verifying | NodeLeaving
             | SegmentsCrowded | InventoryPending | SingleCopy | MixedReleases
             | UpgradeUnfinished => Severity::Info,

@@ -15,7 +15,8 @@ impl Operator {
     /// Returns what each principal stores that has a quota of stored bytes, and has created a
     /// topic. The figures are up to two seconds old. Needs Describe on the cluster.
     pub async fn list_storage_use(&self) -> Result<Vec<(String, StorageUse)>, Error> {
-        self.read("list stored bytes", request::ListStorageUse).await
+        self.read("list stored bytes", request::ListStorageUse)
+            .await
     }
 
     /// Replaces the quota of `principal`, such as `User:CN=billing`, also for its open streams.

@@ -3,11 +3,11 @@
 use crate::common::*;
 use crate::rig::*;
 use metad_core::{Answer, Command, Input, InventoryPage, PlannerTiming, ReplyId};
-use seamlog_wire::{Incarnation, NodeId};
+use seamlog_wire::admin::AdminChange;
 use seamlog_wire::copies::Inventory;
 use seamlog_wire::load::LoadReport;
-use seamlog_wire::admin::AdminChange;
 use seamlog_wire::policy::{EVERYBODY, PolicyChange, Quota};
+use seamlog_wire::{Incarnation, NodeId};
 
 /// Returns a cluster in which each principal may have 20 ranges and one roll a second.
 fn limited() -> Rig {

@@ -32,7 +32,13 @@ impl AdminService {
                 answer_to::<request::ListQuotas>(&Vec::from_iter(policy.quotas().clone()))
             }
             AccessRequest::ListStorageUse => {
-                let uses = self.lock_current().await?.planner().storage().uses().clone();
+                let uses = self
+                    .lock_current()
+                    .await?
+                    .planner()
+                    .storage()
+                    .uses()
+                    .clone();
                 answer_to::<request::ListStorageUse>(&Vec::from_iter(uses))
             }
             AccessRequest::Describe => {
@@ -91,7 +97,9 @@ impl AdminService {
         }
         let new_in_0_4 = changes.iter().find_map(|change| match change {
             PolicyChange::SetCertificateNames(_) => Some("the names of certificates"),
-            PolicyChange::SetQuota { quota, .. } => quota.stored_bytes.and(Some("quotas of stored bytes")),
+            PolicyChange::SetQuota { quota, .. } => {
+                quota.stored_bytes.and(Some("quotas of stored bytes"))
+            }
             _ => None,
         });
         if let Some(what) = new_in_0_4

@@ -13,7 +13,8 @@ use crate::health::{CheckFor, ClusterHealth, NodeCheck};
 use crate::loss::{self, LossConsent};
 use crate::members::{MemberAddr, MemberInfo, MembersRequest};
 use crate::policy::{
-    AccessInfo, AccessRequest, Acl, AclFilter, PolicyChange, PolicyChanged, Quota, RouterReport, StorageUse,
+    AccessInfo, AccessRequest, Acl, AclFilter, PolicyChange, PolicyChanged, Quota, RouterReport,
+    StorageUse,
 };
 use crate::routers::{CheckIn, CheckedIn, RouterRegistration, RouterView};
 use crate::topic;

@@ -345,7 +345,9 @@ fn a_switch_of_names_must_settle_each_denial_of_a_certificate() {
         (CommonName, Subject, "User:CN=reports"),
         (Subject, CommonName, "User:CN=reports,OU=guests"),
     ] {
-        let denial: Acl = format!("deny {holder} read topic:t").parse().expect("an ACL");
+        let denial: Acl = format!("deny {holder} read topic:t")
+            .parse()
+            .expect("an ACL");
         let mut policy = Policy::default();
         for change in [
             PolicyChange::SetCertificateNames(from),

@@ -102,7 +102,10 @@ async fn over_its_stored_bytes_a_tenant_can_do_all_but_append() {
         cluster.seam(&format!("access issue {tenant} --group {tenant}"));
         let what = format!("--operation all --topic {tenant}* --transactional-id {tenant}*");
         cluster.seam(&format!("acl add --principal User:CN={tenant} {what}"));
-        cluster.seam(&format!("{} topic create {tenant} --ranges 1", file(tenant)));
+        cluster.seam(&format!(
+            "{} topic create {tenant} --ranges 1",
+            file(tenant)
+        ));
     }
     let shop = |line: &str| format!("{} {line}", file("shop"));
     cluster.seam(&shop("topic create shop-open"));
@@ -144,7 +147,9 @@ async fn over_its_stored_bytes_a_tenant_can_do_all_but_append() {
     });
 
     let end = read.lines().count();
-    cluster.seam(&shop(&format!("topic delete-records shop --range 0 --before {end} --yes")));
+    cluster.seam(&shop(&format!(
+        "topic delete-records shop --range 0 --before {end} --yes"
+    )));
     until("room", || append("again\n").status.success());
     assert_eq!(cluster.seam(&shop("consume shop")), "again\n");
 }

@@ -150,9 +150,7 @@ fn print(quotas: &[(String, Quota)], out: &mut Out) -> Result<()> {
 
 fn print_usage(uses: &[(String, StorageUse)], out: &mut Out) -> Result<()> {
     if out.is_json() {
-        let row = |(name, it): &(String, StorageUse)| {
-            json!({ "principal": name, "bytes": it.bytes, "limit": it.limit })
-        };
+        let row = |(name, it): &(String, StorageUse)| json!({ "principal": name, "bytes": it.bytes, "limit": it.limit });
         return out.json(&Vec::from_iter(uses.iter().map(row)));
     }
     if uses.is_empty() {
