@@ -280,6 +280,9 @@ impl Planner {
             if let Some(roll) = self.bucket.due_draining_roll(cx, &self.copies, *range) {
                 self.out.propose(cx, roll);
             }
+            if let Some(roll) = self.storage.due_freeing_roll(cx, *range) {
+                self.out.propose(cx, roll);
+            }
             self.compaction.tick(cx, &mut self.out, *range);
             bucket::tick_group(cx, &mut self.out, *range, group_roll_age_ms);
         }

@@ -2,9 +2,12 @@
 //! topics whose primaries must refuse appends (ADR 130).
 
 use super::Context;
+use super::rolls::roll_request;
+use crate::Command;
+use seamlog_wire::meta::RollReason;
 use seamlog_wire::policy::StorageUse;
 use seamlog_wire::topic::is_internal;
-use seamlog_wire::{NodeId, SegmentId, Tick, TopicId};
+use seamlog_wire::{NodeId, RangeId, SegmentId, Tick, TopicId};
 use std::collections::BTreeMap;
 
 /// Nodes report their heads this often, so counting more often would show little.
@@ -70,5 +73,23 @@ impl Storage {
         }
         limited.retain(|(_, owner)| self.uses[*owner].is_full());
         self.full_topics = limited.into_iter().map(|(id, _)| id).collect();
+        self.full_topics.sort();
+    }
+
+    /// Returns the request to roll the head of `range`, if its topic is full and a client has
+    /// deleted records that only a roll frees: those in the head, and those in the segment that
+    /// stays for its producer table. Without appends, nothing else would roll it.
+    pub(super) fn due_freeing_roll(&self, cx: Context<'_>, range: RangeId) -> Option<Command> {
+        let range = cx.meta.ranges.get(&range)?;
+        self.full_topics.binary_search(&range.topic).ok()?;
+        let (id, floor) = range.head.zip(range.floor)?;
+        let head = cx.meta.record(id);
+        let is_deleted = |id| {
+            let kept = cx.meta.record(id);
+            kept.has_sealed_records() && kept.state.decision().is_some_and(|it| it.end <= floor)
+        };
+        let frees = head.state.start()? < floor || range.last_filled.is_some_and(is_deleted);
+        (frees && head.roll_requested == 0)
+            .then(|| roll_request(cx.meta, id, RollReason::Retention))
     }
 }

@@ -17,10 +17,11 @@ const RESTARTS: &str = "so this node restarts";
 async fn a_node_returns_by_itself_and_later_each_time() {
     let cluster = Cluster::up("--disks --metad 1 --segd 3 --router 1");
     let topic = cluster.create("t", TopicConfig::default()).await;
+    let mut written = "first\n".to_owned();
+    cluster.feed("produce t", &written);
     let node = crate::rig::primary(&topic.head().await);
     let log = || cluster.seam(&format!("dev logs {node} -n 100000"));
     let processes = cluster.footprint.processes();
-    let mut written = String::new();
     let mut write = || {
         let line = format!("{}\n", written.len());
         cluster.feed("produce t", &line);
