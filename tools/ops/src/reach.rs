@@ -27,7 +27,10 @@ pub fn parse_wait(text: &str) -> Result<Duration, UnitError> {
 /// An application that knows only routers asks for the time, so that metad logs no refusal.
 async fn ask_metad(client: &Client) -> Result<(), seamlog::Error> {
     let admin = client.operator();
-    if !client.config().metad.is_empty() {
+    if client.config().metad.is_empty() {
+        // A call would retry by itself, and hide why the client cannot connect or log in.
+        client.connect_router().await?;
+    } else {
         match admin.status().await {
             Err(error) if error.code() == Some(ErrorCode::NotAuthorized) => {}
             answer => return answer.map(drop),
