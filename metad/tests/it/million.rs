@@ -239,6 +239,6 @@ async fn a_new_leader_finds_the_one_missing_copy_among_many_segments() {
             .items
             .into_iter()
             .filter(is_segment)
-            .eq(meta.segments().map(MetaItem::Segment))
+            .eq(meta.segments().map(MetaItem::from))
     );
 }

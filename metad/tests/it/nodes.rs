@@ -250,7 +250,7 @@ async fn watch_and_report(client: MetaClient, id: NodeId, record: Arc<Mutex<Watc
                 if let Some(report) = due_report(&view, id) {
                     tokio::spawn(deliver(client.clone(), id, report));
                 }
-                record.segments.insert(view.spec.id, view);
+                record.segments.insert(view.spec.id, *view);
             }
         }
     }

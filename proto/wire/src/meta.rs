@@ -324,10 +324,10 @@ pub struct TopicView {
 
 /// One upsert of the watch stream.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(clippy::large_enum_variant, reason = "most items are segments")]
 pub enum MetaItem {
     Topic(TopicView),
-    Segment(SegmentView),
+    /// A receiver keeps the box, so a snapshot of a million views is never in its memory twice.
+    Segment(Box<SegmentView>),
     Node(NodeView),
     /// Sent only in a full snapshot. metad has assigned every segment id below `next_segment`. Such
     /// a segment that the snapshot does not list is in no chain.
@@ -351,6 +351,12 @@ pub enum MetaItem {
     /// The defaults for new topics. A full snapshot omits them if there are none. They need format
     /// level 5.
     TopicDefaults(crate::topic::TopicOptions),
+}
+
+impl From<SegmentView> for MetaItem {
+    fn from(view: SegmentView) -> Self {
+        MetaItem::Segment(Box::new(view))
+    }
 }
 
 /// One message of the watch stream.

@@ -130,7 +130,7 @@ fn the_named_watch_lists_all_settings_once_and_may_have_unknown_fields() {
     let segment = |cleanup| {
         let mut view = sample::<SegmentView>();
         view.spec.config.cleanup = cleanup;
-        MetaItem::Segment(view)
+        MetaItem::from(view)
     };
     let mut update = sample::<MetaUpdate>();
     update.items = [Cleanup::Compact, Cleanup::Delete, Cleanup::Compact]
@@ -168,7 +168,7 @@ fn sealed_segment(id: u64) -> MetaItem {
     };
     let end = start.plus(below(1 << 21));
     let next = SegmentId(id + 1 + below(2000));
-    MetaItem::Segment(SegmentView {
+    MetaItem::from(SegmentView {
         primary_incarnation: Some(Incarnation(1)),
         trace: Some(TraceContext {
             trace_id: u128::from(below(u64::MAX)) << 64 | u128::from(below(u64::MAX)),

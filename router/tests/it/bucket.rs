@@ -24,7 +24,7 @@ pub async fn upload(world: &World, id: u64, is_offloaded: bool) {
         is_bad: false,
     }));
     view.holders.retain(|_| !is_offloaded);
-    world.publish(MetaItem::Segment(view)).await;
+    world.publish(MetaItem::from(view)).await;
 }
 
 /// Starts a router whose segments 1 to 3 are sealed, with two records each.

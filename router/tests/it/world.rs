@@ -123,7 +123,7 @@ impl World {
 
     async fn publish_segment(&self, id: u64, state: SegmentState, node: NodeId) {
         let view = World::view(id, state, node);
-        self.publish(MetaItem::Segment(view)).await;
+        self.publish(MetaItem::from(view)).await;
     }
 
     pub fn view(id: u64, state: SegmentState, node: NodeId) -> SegmentView {

@@ -49,7 +49,7 @@ pub fn updates() -> [MetaUpdate; 2] {
     [(1, planned), (2, open)].map(|(version, view)| MetaUpdate {
         version,
         reset: false,
-        items: vec![MetaItem::Topic(topic.clone()), MetaItem::Segment(view)],
+        items: vec![MetaItem::Topic(topic.clone()), MetaItem::from(view)],
     })
 }
 

@@ -223,7 +223,7 @@ impl Meta {
         items.extend(changed.topics.iter().filter_map(|id| self.topic_item(*id)));
         items.extend(changed.floors.iter().filter_map(|id| self.floor_item(*id)));
         for (id, final_view) in changed.segments {
-            let view = self.segment(id).or(final_view.map(|view| *view));
+            let view = self.segment(id).map(Box::new).or(final_view);
             items.extend(view.map(MetaItem::Segment));
         }
         items.extend(

@@ -326,7 +326,7 @@ impl Meta {
         let segments = std::iter::from_fn(move || {
             let (&id, record) = self.segments.range(from..).next()?;
             from = SegmentId(id.0 + 1);
-            Some(MetaItem::Segment(self.view(id, record)))
+            Some(self.view(id, record).into())
         });
         first.into_iter().chain(segments).chain(ids).chain(history)
     }

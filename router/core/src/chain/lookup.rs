@@ -91,7 +91,7 @@ impl Chains {
 
     /// Returns the segment's view, or `None` if metad has not announced it or has reclaimed it.
     pub fn segment(&self, segment: SegmentId) -> Option<&SegmentView> {
-        self.segments.get(&segment)
+        self.segments.get(&segment).map(Box::as_ref)
     }
 
     /// Returns the trace of the roll for which `candidate` was prepared. `None` if that roll has no

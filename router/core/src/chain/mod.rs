@@ -56,8 +56,8 @@ pub struct Chains {
     /// The ids of the topics that are not deleted.
     by_name: BTreeMap<String, TopicId>,
     /// All segments but those that metad reported as reclaimed, or as outside the chain because of
-    /// a compaction.
-    segments: BTreeMap<SegmentId, SegmentView>,
+    /// a compaction. Ids rise, so half of the tree's slots stay empty, and boxes keep those small.
+    segments: BTreeMap<SegmentId, Box<SegmentView>>,
     ranges: BTreeMap<RangeId, RangeIndex>,
     /// metad has assigned all ids below this one. Such an id that `segments` lacks is deleted.
     next_segment: SegmentId,
@@ -135,7 +135,7 @@ impl Chains {
         self.topics.insert(topic.id, topic);
     }
 
-    fn upsert_segment(&mut self, view: SegmentView, changes: &mut Changes) {
+    fn upsert_segment(&mut self, view: Box<SegmentView>, changes: &mut Changes) {
         let (id, range) = (view.spec.id, view.spec.range);
         changes.ranges.insert(range);
         self.next_segment = self.next_segment.max(SegmentId(id.0 + 1));

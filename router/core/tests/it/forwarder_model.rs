@@ -433,7 +433,7 @@ impl World {
             }
         }
         self.unpublished
-            .push_back(items.into_iter().map(MetaItem::Segment).collect());
+            .push_back(items.into_iter().map(MetaItem::from).collect());
     }
 
     /// Fences and recovers the oldest undecided segment, and has metad record one roll. With

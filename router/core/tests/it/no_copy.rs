@@ -37,7 +37,7 @@ fn read_in_vain(chains: &Chains, breaks: bool) -> (WireError, u64, BTreeSet<u32>
 fn a_tail_tries_the_live_holders_and_then_names_all_of_them() {
     let mut moved = view(1, None, sealed(0, 9, 2));
     moved.holders = [30, 31, 32].map(NodeId).into();
-    let chains = chains([MetaItem::Segment(moved), node(32, NodeState::Dead)]);
+    let chains = chains([MetaItem::from(moved), node(32, NodeState::Dead)]);
     for breaks in [true, false] {
         let (error, seconds, tried) = read_in_vain(&chains, breaks);
         let from = Offset(2);
@@ -116,7 +116,7 @@ fn uploaded(holders: &[u32]) -> MetaItem {
         largest_ms: 0,
         is_bad: false,
     }));
-    MetaItem::Segment(view)
+    MetaItem::from(view)
 }
 
 #[test]

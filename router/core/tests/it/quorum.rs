@@ -22,7 +22,7 @@ fn a_range_lacks_its_quorum_only_if_it_can_neither_commit_nor_move() {
         let mut chains = Chains::default();
         let mut head = view(1, None, open(0));
         head.spec.ack_quorum = ack_quorum;
-        let rest = [node(20, NodeState::Live), MetaItem::Segment(head)];
+        let rest = [node(20, NodeState::Live), MetaItem::from(head)];
         apply(&mut chains, nodes_of(1).chain(rest));
         let deaths = dead.iter().map(|id| node(*id, NodeState::Dead));
         apply(&mut chains, deaths);

@@ -36,7 +36,7 @@ pub fn view(id: u64, prior: Option<u64>, state: SegmentState) -> SegmentView {
 
 /// Returns the result of [`view`] as an item of an update.
 pub fn segment(id: u64, prior: Option<u64>, state: SegmentState) -> MetaItem {
-    MetaItem::Segment(view(id, prior, state))
+    MetaItem::from(view(id, prior, state))
 }
 
 /// Returns metadata with the topic, the live nodes of segments 1 to 3, and `items`.

@@ -118,7 +118,7 @@ async fn a_partition_that_waits_for_the_bucket_holds_up_no_other() {
     let mut head = World::view(9, SegmentState::Open { start: Offset(0) }, NodeId(1));
     (head.spec.range, head.spec.prior) = (RangeId(8), None);
     world.node.add(9, Some(0));
-    world.publish(MetaItem::Segment(head)).await;
+    world.publish(MetaItem::from(head)).await;
     let mut client = world.kafka().await;
     for offset in 0..3 {
         world.node.store(9, batch(1, 10, None));

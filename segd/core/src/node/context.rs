@@ -72,7 +72,7 @@ pub(crate) struct Context<'a> {
 impl<'a> Context<'a> {
     /// Returns metad's view of this segment, if the node has one.
     pub fn view(&self) -> Option<&'a SegmentView> {
-        self.metadata.views.get(&self.segment)
+        self.metadata.view(self.segment)
     }
 
     /// Sends a message about this segment. `to` may be this node, here and in the next methods.

@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub(crate) struct Metadata {
-    /// The latest view of each segment, including segments with no replica on this node.
-    pub views: BTreeMap<SegmentId, SegmentView>,
+    /// The latest view of each segment, including segments with no replica on this node. Ids rise,
+    /// so half of the tree's slots stay empty, and boxes keep those small.
+    pub views: BTreeMap<SegmentId, Box<SegmentView>>,
     /// The latest incarnation (run of the process) that metad has registered for each node.
     pub incarnations: BTreeMap<NodeId, Incarnation>,
     /// The nodes that metad has marked dead.
@@ -20,6 +21,10 @@ pub(crate) struct Metadata {
 }
 
 impl Metadata {
+    pub fn view(&self, segment: SegmentId) -> Option<&SegmentView> {
+        self.views.get(&segment).map(Box::as_ref)
+    }
+
     /// Returns the keys of `views`.
     pub fn segment_ids(&self) -> BTreeSet<SegmentId> {
         self.views.keys().copied().collect()
@@ -33,7 +38,7 @@ impl Metadata {
 
     /// Returns the view of the segment that `segment` was prepared to follow, if it is known.
     pub fn prior(&self, segment: SegmentId) -> Option<&SegmentView> {
-        self.views.get(&self.prior_id(segment)?)
+        self.view(self.prior_id(segment)?)
     }
 
     /// Walks back along the chain from the segment before `segment`, as far as views are known.

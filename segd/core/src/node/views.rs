@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 impl Node {
     /// Returns the latest view of a segment, if metad has published one.
     pub fn view(&self, segment: SegmentId) -> Option<seamlog_wire::meta::SegmentView> {
-        self.metadata.views.get(&segment).cloned()
+        self.metadata.view(segment).cloned()
     }
 
     /// Stores the update's views, then lets the segments act on them in id order. A full snapshot

@@ -124,6 +124,6 @@ impl Segment {
         (decided || cx.copies.closed(cx.segment).is_some())
             && !view.off_chain
             && !cx.metadata.deleted_topics.contains(&view.spec.topic)
-            && !cx.metadata.views.values().any(loss_in_range)
+            && !cx.metadata.views.values().any(|it| loss_in_range(it))
     }
 }

@@ -48,7 +48,7 @@ fn an_early_begin_is_handled_when_the_segment_becomes_ready() {
     let mut rig = Rig::new(Vec::new());
     let by_agent = BeginRight::Recovery(EPOCH);
     let views = [old([1, 3, 4], open(START)), candidate(NEW, OLD, by_agent)];
-    rig.update(true, views.map(MetaItem::Segment).into());
+    rig.update(true, views.map(MetaItem::from).into());
     assert_eq!(
         rig.receive(4, NEW, begin(OLD, by_agent, END)).sent_to(4),
         []

@@ -248,7 +248,7 @@ impl Rig {
 
     /// Delivers changed views and then syncs.
     pub fn see<const COUNT: usize>(&mut self, views: [SegmentView; COUNT]) -> Effects {
-        let mut effects = self.update(false, views.map(MetaItem::Segment).into());
+        let mut effects = self.update(false, views.map(MetaItem::from).into());
         effects.0.extend(self.sync().0);
         effects
     }

@@ -117,7 +117,7 @@ fn a_switched_primary_acks_the_records_that_a_recovery_kept() {
     rig.append(1, SEGMENT_BYTES);
     assert!(matches!(rig.primary(OLD).phase(), Phase::Switched(_)));
     let view = old(AS_PRIMARY, sealed(Offset(0), Offset(2), NEW));
-    let out = rig.update(false, vec![MetaItem::Segment(view)]);
+    let out = rig.update(false, vec![MetaItem::from(view)]);
     assert_eq!(out.acked_streams(), [1, 1]);
 }
 

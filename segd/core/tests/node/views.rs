@@ -37,7 +37,7 @@ fn segments_of_a_deleted_topic_are_forgotten_though_they_were_decided() {
     rig.see([old(AS_FOLLOWER, Planned)]);
     rig.see([old(AS_FOLLOWER, sealed(START, START, NEW))]);
     assert!(rig.replica(OLD).decision().is_some());
-    let reclaiming = MetaItem::Segment(old(AS_FOLLOWER, Reclaiming));
+    let reclaiming = MetaItem::from(old(AS_FOLLOWER, Reclaiming));
     let out = rig.update(false, vec![reclaiming, topic(true)]);
     assert_eq!(out.pick(forgotten), [(OLD, None)]);
     assert!(rig.node.replica(OLD).is_none());
@@ -131,7 +131,7 @@ fn a_new_disk_opens_no_candidate_that_the_old_disk_may_have_held() {
 #[test]
 fn a_trim_is_announced_to_readers_then_carried_out_then_reported() {
     let mut rig = Rig::new(vec![on_disk(END, Some(NEW))]);
-    let view = MetaItem::Segment(old(AS_FOLLOWER, sealed(START, END, NEW)));
+    let view = MetaItem::from(old(AS_FOLLOWER, sealed(START, END, NEW)));
     rig.update(true, vec![view, ids_below(5)]);
     assert!(rig.node.replica(OLD).is_some());
 
@@ -169,7 +169,7 @@ fn a_gate_opens_by_the_segments_own_view_when_the_old_segment_is_deleted() {
     let mut rig = Rig::new(Vec::new());
     rig.see([old(AS_FOLLOWER, open(START)), new(AS_PRIMARY, Planned)]);
     assert!(!rig.primary(NEW).gate().is_open());
-    let in_chain = MetaItem::Segment(new(AS_PRIMARY, open(END)));
+    let in_chain = MetaItem::from(new(AS_PRIMARY, open(END)));
     rig.update(true, vec![in_chain, ids_below(4)]);
     assert!(rig.primary(NEW).gate().is_open());
 }

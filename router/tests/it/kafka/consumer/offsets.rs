@@ -24,7 +24,7 @@ impl Group {
         let range = RangeId(900 + u64::from(index_of("job")));
         (head.spec.topic, head.spec.range, head.spec.prior) = (TopicId(9), range, None);
         self.world.node.add(2, Some(0));
-        self.world.publish(MetaItem::Segment(head)).await;
+        self.world.publish(MetaItem::from(head)).await;
         let init = kafka::InitProducerIdRequest::default()
             .with_transactional_id(Some(transactional_id()))
             .with_transaction_timeout_ms(LONG_MS);
