@@ -203,6 +203,7 @@ impl Target for ClusterTarget {
             start: segment.start.unwrap_or_default().0,
             end: segment.end.map(|end| end.0),
             next: segment.next,
+            is_merged: segment.is_merged,
         });
         Ok(chain.collect())
     }

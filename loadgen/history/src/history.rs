@@ -133,6 +133,9 @@ pub struct ChainSegment {
     pub end: Option<u64>,
     /// The successor's id; `None` until the segment is decided.
     pub next: Option<u64>,
+    /// A merge has put the segment in the place of smaller ones.
+    #[serde(default)]
+    pub is_merged: bool,
 }
 
 /// A period in which part of the cluster was broken on purpose.

@@ -168,6 +168,19 @@ fn chain_9_a_decided_segment_changes() {
 }
 
 #[test]
+fn chain_9_only_a_merged_segment_takes_the_place_of_others() {
+    for (is_merged, checks) in [(true, &[][..]), (false, &[Check::Chain])] {
+        spoiled(checks, |history| {
+            let segments = last_chain(history);
+            let last = segments.remove(2);
+            (segments[1].id, segments[1].is_merged) = (999, is_merged);
+            (segments[1].end, segments[1].next) = (last.end, last.next);
+            segments[0].next = Some(999);
+        });
+    }
+}
+
+#[test]
 fn chain_9_a_record_lies_outside() {
     let verdict = spoiled(&[Check::Chain], |history| {
         let segments = last_chain(history);

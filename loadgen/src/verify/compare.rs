@@ -79,12 +79,14 @@ fn changed_segments(before: &RangeInfo, after: &TopicInfo) -> Vec<String> {
     let Some(after) = after.ranges.iter().find(same) else {
         return vec![format!("{name} is gone")];
     };
+    let merged = || after.chain().filter(|it| it.is_merged);
     let changes = before.chain().filter_map(|was| {
         let Some(is) = after.chain().find(|other| other.id == was.id) else {
-            return Some(format!("{name}: segment {} is gone", was.id));
+            let is_merged = merged().any(|it| it.start <= was.start && was.end <= it.end);
+            return (!is_merged).then(|| format!("{name}: segment {} is gone", was.id));
         };
-        let end_changed =
-            was.state == SegmentStatus::Sealed && (was.end, was.next) != (is.end, is.next);
+        let follows = was.next == is.next || merged().any(|it| Some(it.id) == is.next);
+        let end_changed = was.state == SegmentStatus::Sealed && !(was.end == is.end && follows);
         (was.start != is.start || end_changed).then(|| format!("{name}: {was:?} became {is:?}"))
     });
     changes.collect()

@@ -145,6 +145,7 @@ impl Target for Synthetic {
             start: index.checked_sub(1).and_then(end).unwrap_or(0),
             end: end(index),
             next: end(index).map(|_| index as u64 + 1),
+            is_merged: false,
         };
         Ok((0..=rolls.len()).map(segment).collect())
     }

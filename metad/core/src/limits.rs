@@ -64,6 +64,8 @@ pub struct PlannerTiming {
     pub recoveries: u32,
     /// Maximum number of rolls that the leader prepares at once for one node's primaries.
     pub rolls_per_node: usize,
+    /// The number of segments for which all processes have memory. Health warns before it.
+    pub max_segments: u64,
     /// Whether the leader moves heads from busy nodes to calm ones.
     pub balance: bool,
     pub repair: RepairSettings,
@@ -89,6 +91,7 @@ impl Default for PlannerTiming {
             recovery_patience_ms: 3000,
             recoveries: 16,
             rolls_per_node: 16,
+            max_segments: 1_500_000,
             balance: true,
             repair: RepairSettings::default(),
             bucket: BucketSettings::default(),

@@ -330,7 +330,12 @@ impl StateMachine for Applier {
         // Publish first: a caller that gets an answer may expect watchers to have the change.
         engine.hub.publish(core.meta.version(), applied.items);
         if core.runner.machine.leads() {
-            log_event(&entry.command, &applied.outcome, &engine.metrics);
+            log_event(
+                &entry.command,
+                &applied.outcome,
+                &core.meta,
+                &engine.metrics,
+            );
             traces::record_pauses(&entry.command, &core.meta);
         }
         if let (Command::CommitRoll(roll), Outcome::Done) = (&entry.command, &applied.outcome) {
@@ -374,8 +379,8 @@ impl StateMachine for Applier {
 }
 
 /// Logs the applied commands that interest an operator: changes of nodes and recoveries, and also
-/// compactions and moves for load, which it counts.
-fn log_event(command: &Command, outcome: &Outcome, metrics: &MetadMetrics) {
+/// compactions, merges and moves for load, which it counts.
+fn log_event(command: &Command, outcome: &Outcome, meta: &Meta, metrics: &MetadMetrics) {
     match command {
         _ if outcome.refusal().is_some() => {}
         Command::RegisterNode(node) => {
@@ -403,6 +408,12 @@ fn log_event(command: &Command, outcome: &Outcome, metrics: &MetadMetrics) {
             tracing::info!(%segment, "a head moves to nodes with less load");
         }
         Command::Compact { range, step } => match step {
+            CompactionStep::Swap { compaction, .. }
+                if meta.seal_info(*compaction).is_some_and(|it| it.is_merged) =>
+            {
+                metrics.merges.inc();
+                tracing::debug!(%range, output = %compaction, "small segments are merged");
+            }
             CompactionStep::Swap { built, .. } => {
                 metrics.compactions.inc();
                 tracing::info!(%range, clean = %built.clean, "a range is compacted");

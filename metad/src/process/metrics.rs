@@ -23,10 +23,20 @@ seamlog_service::metric_struct! {
         pub balance_credits: Gauge,
         /// Compactions that this member, as the leader, swapped in
         pub compactions: Counter,
-        /// Compactions that this member, as the leader, ended without a swap
+        /// Compactions and merges that this member, as the leader, ended without a swap
         pub compaction_failures: Counter,
         /// Ranges that wait for a compaction; 0 on other members
         pub compactions_waiting: Gauge,
+        /// Merges of small segments that this member, as the leader, swapped in
+        pub merges: Counter,
+        /// Ranges that wait for a merge; 0 on other members
+        pub merges_waiting: Gauge,
+        /// Segments in any state, all of which every process keeps in memory
+        pub segments_known: Gauge,
+        /// The number of segments for which the processes have memory
+        pub segments_limit: Gauge,
+        /// Estimated time until the segments reach their limit; +Inf unless they keep growing
+        pub segments_seconds_left: FloatGauge,
         /// Open watch streams
         pub watchers: Gauge,
         /// Watch streams closed because the watcher fell too far behind

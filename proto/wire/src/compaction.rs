@@ -4,7 +4,7 @@
 //! A compaction replaces the sealed segments at the front of a chain, its inputs, with new ones,
 //! its outputs. Each node that will hold the outputs builds them, and is called a compactor. The
 //! leader's `CompactionOrder` alone determines the outputs, so all compactors must report the same
-//! result.
+//! result. A merge is a compaction that removes nothing, so nodes need not tell them apart.
 
 use crate::copies::Digest;
 use crate::{Offset, SegmentId};
@@ -22,6 +22,16 @@ pub struct CompactionRules {
     pub horizon: Offset,
     /// The most keys in the key map. With 0, the compaction removes only what lies below `floor`.
     pub max_keys: u64,
+}
+
+impl CompactionRules {
+    /// The rules of a merge: the output gets each entry of the inputs, byte for byte.
+    pub const KEEP_ALL: CompactionRules = CompactionRules {
+        floor: Offset(0),
+        clean: Offset(0),
+        horizon: Offset(0),
+        max_keys: 0,
+    };
 }
 
 /// An order to build the outputs of a compaction.

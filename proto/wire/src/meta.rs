@@ -83,7 +83,8 @@ pub enum SegmentState {
     Ready { open_on: Vec<NodeId> },
     /// The head of its range. Its first offset is `start`.
     Open { start: Offset },
-    /// The segment holds the offsets `start..end`, and `next` is its successor. This is final.
+    /// The segment holds the offsets `start..end`, and `next` is its successor. This is final, even
+    /// if a merge replaces `next` later.
     Sealed {
         start: Offset,
         end: Offset,
@@ -222,6 +223,10 @@ pub struct SegmentView {
     /// The segment's object in the bucket. With one, `holders` may be empty.
     #[serde(default, skip_serializing_if = "is_default")]
     pub object: Option<Box<crate::bucket::Object>>,
+    /// The segment that follows in the chain, if a merge has replaced the successor in `state`. It
+    /// needs format level 5.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub merged_next: Option<SegmentId>,
 }
 
 impl SegmentView {
@@ -232,6 +237,7 @@ impl SegmentView {
             holders_version: 0,
             off_chain: false,
             object: None,
+            merged_next: None,
             spec,
             state,
             primary_incarnation: None,
@@ -255,6 +261,11 @@ impl SegmentView {
     /// Returns the first offset of an open, sealed or trimmed segment.
     pub fn start(&self) -> Option<Offset> {
         self.state.start()
+    }
+
+    /// Returns the segment that has the offsets after a sealed or trimmed one.
+    pub fn next_in_chain(&self) -> Option<SegmentId> {
+        Some(self.merged_next.unwrap_or(self.state.decision()?.next))
     }
 }
 

@@ -272,6 +272,12 @@ traps! {
     TimeoutIsCorruption = "timeout-is-corruption",
     /// A compaction replaces uploaded inputs with outputs that have no objects.
     SwapBeforeUpload = "swap-before-upload",
+    /// A merge removes the offsets of its first input, as if a client had deleted them.
+    MergeErases = "merge-erases",
+    /// A merged segment is as old as its first input, so retention deletes the others early.
+    MergeAgesByOldest = "merge-ages-by-oldest",
+    /// A merge takes segments whatever time they span, so retention deletes the first ones late.
+    MergeIgnoresSpan = "merge-ignores-span",
 }
 
 #[cfg(feature = "traps")]

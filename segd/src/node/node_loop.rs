@@ -169,8 +169,7 @@ impl NodeLoop {
             NodeEvent::Repair(order, reply) => return drop(reply.send(self.repair_facts(&order))),
             NodeEvent::Chain(first, count, reply) => {
                 let view = |id| self.runner.machine.view(id);
-                let next =
-                    |it: &SegmentView| view(it.object.as_ref().and(it.state.decision())?.next);
+                let next = |it: &SegmentView| view(it.object.as_ref().and(it.next_in_chain())?);
                 let chain = std::iter::successors(view(first), next).take(count);
                 return drop(reply.send(chain.collect()));
             }

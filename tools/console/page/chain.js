@@ -67,12 +67,13 @@ export function Chain({ topic, range, gauge: newest, stale, compact }) {
   const middle = (node) => (lanes.includes(node) ? (lanes.indexOf(node) + 0.5) * lanePx : null);
   const gauge = useGauge(head, newest);
   const fill = { used: gauge?.used / gauge?.hard_cap, soft: gauge?.soft_mark / gauge?.hard_cap };
+  const merge = range.merge ? ` · ${range.merge}` : '';
   columns.reverse();
   return html`
     <div class="range ${stale ? 'stale' : ''}">
       <header>
         <h3>Range ${range.index}</h3>
-        <span class="muted">${caption(head, gauge)}${compacted(range.compaction)}</span>
+        <span class="muted">${caption(head, gauge)}${compacted(range.compaction)}${merge}</span>
       </header>
       <${Notice} text=${range.stuck ?? range.unserved} />
       <${Notice} text=${range.compaction?.failure
@@ -139,7 +140,7 @@ function Column({ segment, prior, left, size, middle, fill, href }) {
 function describe(segment) {
   const { id, state, start, end } = segment;
   return [
-    `Segment ${id}, ${state}`,
+    `Segment ${id}, ${state}${segment.is_merged ? ', merged from smaller ones' : ''}`,
     start !== null && `from offset ${number(start)}`,
     end !== null && `${count(end - start, 'record')}, ${bytes(segment.bytes)}`,
     ...holders(segment).map(({ node, condition }) => `${laneName(node)}: ${condition}`),

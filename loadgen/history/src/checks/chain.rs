@@ -1,12 +1,12 @@
 //! Check 9: in the chain that metad describes, every segment starts where the previous one ends,
-//! decided ends never change, segments leave only from the front, and every acked record lies in a
-//! segment (invariants R3 and R5).
+//! decided ends never change, segments leave only from the front or into a merged one, and every
+//! acked record lies in a segment (invariants R3 and R5).
 
 use crate::findings::Findings;
 use crate::history::{ChainSegment, ChainSnapshot};
 use crate::index::Index;
 use crate::violation::Violation;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks the links in every snapshot, compares consecutive snapshots unless their calls
 /// overlapped, and compares the last one with the acks and the final read. Ignores acks below the
@@ -53,10 +53,15 @@ fn check_links(chain: &ChainSnapshot, findings: &mut Findings) {
 fn check_only_grew(before: &ChainSnapshot, after: &ChainSnapshot, findings: &mut Findings) {
     let now: BTreeMap<u64, &ChainSegment> = after.segments.iter().map(|s| (s.id, s)).collect();
     let start = after.segments.first().map_or(0, |first| first.start);
+    let earlier = BTreeSet::from_iter(before.segments.iter().map(|it| it.id));
+    let is_new_merge = |it: &&ChainSegment| it.is_merged && !earlier.contains(&it.id);
+    let merged = Vec::from_iter(after.segments.iter().filter(is_new_merge));
     for was in &before.segments {
         let Some(is) = now.get(&was.id) else {
+            let covers = |it: &&ChainSegment| it.start <= was.start && was.end <= it.end;
             // Retention may delete whole segments, oldest first.
-            if was.end.is_none_or(|end| end > start) || after.segments.is_empty() {
+            let is_trimmed = was.end.is_some_and(|end| end <= start) && !after.segments.is_empty();
+            if !is_trimmed && !merged.iter().any(covers) {
                 findings.add(Violation::SegmentVanished {
                     segment: was.id,
                     told_us: before.return_us,
@@ -77,7 +82,9 @@ fn check_only_grew(before: &ChainSnapshot, after: &ChainSnapshot, findings: &mut
         };
         same("start", Some(was.start), Some(is.start));
         same("end", was.end, is.end);
-        same("next", was.next, is.next);
+        if !merged.iter().any(|it| Some(it.id) == is.next) {
+            same("next", was.next, is.next);
+        }
     }
 }
 

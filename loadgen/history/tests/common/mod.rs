@@ -146,6 +146,7 @@ pub fn chain(end: u64, at_us: u64) -> ChainSnapshot {
             start,
             end: decided.then_some(start + SEGMENT_RECORDS),
             next: decided.then_some(101 + n),
+            is_merged: false,
         });
     }
     ChainSnapshot {

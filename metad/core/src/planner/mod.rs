@@ -34,6 +34,7 @@ mod schedule;
 mod waits;
 
 pub use bucket::BucketSettings;
+pub use compaction::MAX_MERGE_INPUTS;
 pub use copies::{InventoryPage, RepairSettings};
 pub use io::*;
 pub use nodes::NodeReport;

@@ -70,6 +70,22 @@ impl Planner {
         self.compaction.describe(self.context(now, meta), range)
     }
 
+    /// Says for operators how far the range's merge is, if one runs or waits.
+    pub fn merge(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<String> {
+        self.compaction
+            .describe_merge(self.context(now, meta), range)
+    }
+
+    /// Returns the number of ranges that wait for a merge. 0 on other members.
+    pub fn merges_waiting(&self) -> usize {
+        self.compaction.merges_waiting()
+    }
+
+    /// Returns how many segments the processes have memory for.
+    pub fn max_segments(&self) -> u64 {
+        self.timing.max_segments
+    }
+
     /// Describes the bucket. `None` if no node has one, and the cluster has never used one.
     pub fn bucket_health(&self, now: Tick, meta: &Meta) -> Option<BucketHealth> {
         self.bucket.health(self.context(now, meta), &self.copies)

@@ -7,6 +7,7 @@
 use super::{Context, Planner};
 use crate::Meta;
 use crate::limits::RETURN_WAIT_MS;
+use seamlog_wire::codec::LEVEL_OF_0_4;
 use seamlog_wire::finding::FindingCode::{self, *};
 use seamlog_wire::health::{CheckAnswer, CopyCondition, HealthState, Wait};
 use seamlog_wire::meta::{BeginRight, NodeState, NodeView, TopicView};
@@ -17,9 +18,8 @@ use std::time::Duration;
 
 /// After this many failed agents or candidates in a row, another one is unlikely to help.
 const MAX_FAILURES: usize = 3;
-/// From this many segments on, operators get a warning, because every process keeps all of them in
-/// memory.
-const MANY_SEGMENTS: usize = 500_000;
+/// Operators get a warning this long before the segments reach their limit.
+const SEGMENTS_NOTICE_MS: u64 = 180 * 24 * 3_600_000;
 
 /// Returns a wait that ends by itself. `why` gives the cause, and any remedy after its last colon.
 fn passing(code: FindingCode, nodes: Vec<String>, why: String) -> Wait {
@@ -96,7 +96,7 @@ impl Planner {
                 code, nodes, why,
             ));
         }
-        waits.extend(size_wait(meta));
+        waits.extend(size_wait(cx));
         waits
     }
 
@@ -307,17 +307,36 @@ impl Planner {
     }
 }
 
-/// Names the topics with the most segments, if the cluster has too many.
-fn size_wait(meta: &Meta) -> Option<Wait> {
-    let all = Some(meta.segments.len()).filter(|all| *all >= MANY_SEGMENTS)?;
+/// Names the topics with the most segments, if the cluster has half of its limit, or will reach
+/// that limit within months.
+fn size_wait(cx: Context<'_>) -> Option<Wait> {
+    let meta = cx.meta;
+    let (all, limit) = (meta.segment_count(), cx.timing.max_segments);
+    let left_ms = meta.ms_until_segments(limit);
+    if all < limit / 2 && left_ms.is_none_or(|ms| ms > SEGMENTS_NOTICE_MS) {
+        return None;
+    }
     let mut topics = Vec::from_iter(meta.holdings.by_topic.range(..));
     topics.sort_by_key(|(_, amount)| std::cmp::Reverse(amount.count));
     let largest = topics.iter().take(3);
     let largest = largest.map(|(id, it)| format!("{} has {}", meta.topic_name(*id), it.count));
+    let forecast = left_ms.filter(|ms| *ms > 0).map(Duration::from_millis);
+    let forecast = forecast.map(|left| format!(", which it will have in about {}", span(left)));
+    let first_remedy = if !meta.bucket.is_used {
+        ""
+    } else if meta.format_level().number < LEVEL_OF_0_4 {
+        "run `seam cluster finish-upgrade` so that small segments merge, "
+    } else if cx.timing.bucket.merge_factor == 0 {
+        "set metad's bucket.merge_factor so that small segments merge, "
+    } else {
+        ""
+    };
     let why = format!(
-        "the cluster has {all} segments, and each process needs memory for all ({}): raise \
-         --segment-bytes and --max-age, or shorten the retention",
-        Vec::from_iter(largest).join(", ")
+        "the cluster has {all} segments ({}), and its processes have memory for {limit}{}: \
+         {first_remedy}raise --segment-bytes and --max-age, shorten the retention, or give all \
+         services more memory and raise metad's limits.segments",
+        Vec::from_iter(largest).join(", "),
+        forecast.unwrap_or_default()
     );
     Some(passing(ManySegments, Vec::new(), why))
 }

@@ -153,9 +153,12 @@ impl Meta {
             SegmentState::Sealed { start, end, next } => {
                 let ordered = s.chosen && start <= end;
                 check(ordered, "R2: a segment's end is not below its start")?;
-                let next = self.record(next);
-                let linked =
-                    next.chosen && !next.off_chain && (s.is_output || next.prior == Some(id));
+                let next = self.record(s.merged_next.unwrap_or(next));
+                let follows = match s.merged_next {
+                    Some(_) => next.prior.is_none(),
+                    None => s.is_output || next.prior == Some(id),
+                };
+                let linked = next.chosen && !next.off_chain && follows;
                 let adjacent = next.state.retained_start() == Some(end);
                 checker((id, s, next))(linked && adjacent, "R3: next.start == prev.end")?;
             }

@@ -2,7 +2,7 @@
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
-use seamlog_wire::codec::LEVEL_OF_0_3;
+use seamlog_wire::codec::{LEVEL_OF_0_3, LEVEL_OF_0_4};
 use seamlog_wire::units::FOREVER_MS;
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +36,9 @@ impl Meta {
                 self.keep_histories();
             }
             self.format_level = level.clone();
+            if level.number >= LEVEL_OF_0_4 {
+                self.segments.make_terse();
+            }
         }
         Ok(Outcome::Done)
     }

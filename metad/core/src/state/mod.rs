@@ -5,6 +5,7 @@
 //! the version.
 
 pub(crate) mod bucket;
+mod census;
 pub(crate) mod compaction;
 mod departures;
 mod disks;
@@ -28,6 +29,7 @@ mod roll;
 mod routers;
 mod snapshot;
 mod table;
+mod terse_page;
 mod topics;
 mod transitions;
 mod trim;
@@ -117,6 +119,8 @@ pub struct Meta {
     pub(crate) bucket: bucket::BucketRecord,
     #[serde(default, skip_serializing_if = "seamlog_wire::codec::is_default")]
     topic_defaults: TopicOptions,
+    #[serde(default, skip_serializing_if = "seamlog_wire::codec::is_default")]
+    census: census::Census,
     /// The views that the current command has changed. Empty except during [`Meta::apply`].
     #[serde(skip)]
     changed: ChangedViews,
@@ -197,6 +201,7 @@ impl Meta {
             compaction: Default::default(),
             bucket: Default::default(),
             topic_defaults: TopicOptions::default(),
+            census: Default::default(),
             changed: ChangedViews::default(),
         }
     }
@@ -209,6 +214,9 @@ impl Meta {
     pub fn apply(&mut self, command: &Command) -> Applied {
         self.version += 1;
         let result = self.dispatch(command);
+        if result.is_ok() {
+            self.count_segments_if_due();
+        }
         let changed = std::mem::take(&mut self.changed);
         assert!(
             result.is_ok() || changed == ChangedViews::default(),
@@ -368,3 +376,6 @@ impl Meta {
         Refusal::WrongState(id, self.record(id).state.name())
     }
 }
+
+#[cfg(test)]
+mod tests;

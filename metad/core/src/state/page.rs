@@ -38,6 +38,17 @@ impl<T> Page<T> {
         page.stored.take();
         &mut page.rows
     }
+
+    /// Returns the page that a snapshot holds as `stored`.
+    pub fn with_stored(rows: Vec<T>, stored: Bytes) -> Self {
+        let stored = stored.into();
+        Page(Arc::new(Shared { rows, stored }))
+    }
+
+    /// Returns the stored form. Calls `encode` only if the page has changed since the last call.
+    pub fn stored(&self, encode: impl FnOnce(&[T]) -> Box<[u8]>) -> &Bytes {
+        self.0.stored.get_or_init(|| encode(self.rows()).into())
+    }
 }
 
 impl<T> Default for Page<T> {
@@ -69,8 +80,7 @@ impl<T: Hash> Hash for Page<T> {
 
 impl<T: Serialize> Serialize for Page<T> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let encode = || codec::store_compressed(self.rows()).into();
-        self.0.stored.get_or_init(encode).serialize(to)
+        self.stored(codec::store_compressed).serialize(to)
     }
 }
 
@@ -78,7 +88,6 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Page<T> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let stored = Bytes::deserialize(from)?;
         let rows = codec::load_compressed(&stored).map_err(D::Error::custom)?;
-        let stored = stored.into();
-        Ok(Page(Arc::new(Shared { rows, stored })))
+        Ok(Page::with_stored(rows, stored))
     }
 }

@@ -22,13 +22,17 @@ pub struct RangeView {
     pub sealed_bytes: u64,
 }
 
-/// The size and seal time of a segment. Both are 0 until the segment is sealed.
+/// The size and seal time of a segment. All are 0 until the segment is sealed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SealInfo {
     /// Total size of the segment's batches.
     pub bytes: u64,
     /// Unix time on the leader that recorded the seal.
     pub sealed_at_ms: u64,
+    /// The cluster's uptime at the seal. Retention counts from it.
+    pub sealed_uptime_ms: u64,
+    /// A merge has made the segment. It has the seal times of its newest input.
+    pub is_merged: bool,
 }
 
 impl Meta {
@@ -124,6 +128,8 @@ impl Meta {
         self.segments.get(&id).map(|s| SealInfo {
             bytes: s.bytes,
             sealed_at_ms: s.sealed_at_ms,
+            sealed_uptime_ms: s.sealed_uptime_ms,
+            is_merged: s.is_merged,
         })
     }
 
@@ -167,6 +173,7 @@ impl Meta {
             holders_version: s.holders_version,
             off_chain: s.off_chain,
             object: s.object().map(Box::new),
+            merged_next: s.merged_next,
             primary_incarnation: s.primary_incarnation,
             recovery: s.recovery.as_deref().cloned(),
             release_asked: s.release_asked,
@@ -194,7 +201,7 @@ impl Meta {
         };
         let mut ids = Vec::from_iter(std::iter::successors(head, prior).take(count));
         ids.reverse();
-        // The walk back has stopped at a compaction's outputs: no segment names one as its prior.
+        // The walk back has stopped at an output: no segment names one as its prior.
         if let Some(&oldest) = ids.first().filter(|_| ids.len() < count) {
             let outputs = Vec::from_iter(self.chain(range).take_while(|id| *id != oldest));
             let skipped = outputs.len().saturating_sub(count - ids.len());

@@ -152,9 +152,16 @@ pub(crate) struct SegmentRecord {
     /// The segment is or was in the chain, or is an output. Only retention, compaction or the
     /// deletion of its topic may delete it.
     pub chosen: bool,
-    /// A compaction has made the segment. It was never a candidate.
+    /// A compaction or a merge has made the segment. It was never a candidate.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_output: bool,
+    /// The segment is the output of a merge, so it has all entries of its inputs.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_merged: bool,
+    /// The merged segment that has taken the place of the successor. `state` goes on naming that
+    /// successor, as the segment's files do (invariant H4).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub merged_next: Option<SegmentId>,
     /// The segment is a compaction's output that is not in the chain yet, or a replaced input.
     #[serde(default, skip_serializing_if = "is_default")]
     pub off_chain: bool,
@@ -251,9 +258,15 @@ impl SegmentRecord {
         self.state.start().filter(|_| self.state.is_unsealed())
     }
 
-    /// Returns the successor if the segment is sealed, and neither trimmed nor off the chain.
+    /// Returns the next segment if this one is sealed, and neither trimmed nor off the chain.
     pub fn next_in_chain(&self) -> Option<SegmentId> {
-        let next = self.state.decision()?.next;
+        let next = self.merged_next.unwrap_or(self.state.decision()?.next);
         self.is_sealed().then_some(next)
+    }
+
+    /// Returns whether the segment is the output of a compaction that is no merge. Such segments
+    /// are the front of their chain.
+    pub fn is_compacted(&self) -> bool {
+        self.is_output && !self.is_merged
     }
 }

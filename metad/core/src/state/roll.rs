@@ -10,7 +10,7 @@ use seamlog_wire::roll::RollPause;
 use seamlog_wire::{Epoch, Offset, SegmentId, TraceContext};
 
 /// All ranges together keep about this many roll records, and each at least [`MIN_ROLL_RECORDS`].
-const CLUSTER_ROLL_RECORDS: usize = 1 << 17;
+pub(super) const CLUSTER_ROLL_RECORDS: usize = 1 << 17;
 const MIN_ROLL_RECORDS: usize = 8;
 
 impl Meta {

@@ -1,7 +1,7 @@
 //! Encodes the state as a snapshot and restores it. Equal states give equal bytes on every member.
 
 use super::{BrokenInvariant, Meta};
-use seamlog_wire::codec::{self, CodecError};
+use seamlog_wire::codec::{self, CodecError, LEVEL_OF_0_4};
 use seamlog_wire::mix::Fnv;
 use thiserror::Error;
 
@@ -22,7 +22,8 @@ impl Meta {
 
     /// Decodes a snapshot and checks all invariants.
     pub fn restore(bytes: &[u8]) -> Result<Meta, RestoreError> {
-        let meta: Meta = codec::load(bytes)?;
+        let mut meta: Meta = codec::load(bytes)?;
+        meta.segments.is_terse = meta.format_level().number >= LEVEL_OF_0_4;
         meta.check_invariants()?;
         Ok(meta)
     }

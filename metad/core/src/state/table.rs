@@ -2,7 +2,9 @@
 
 use super::page::Page;
 use super::records::SegmentRecord;
-use seamlog_wire::SegmentId;
+use super::terse_page;
+use bytes::Bytes;
+use seamlog_wire::{SegmentId, codec};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
@@ -18,6 +20,8 @@ pub(crate) struct SegmentTable {
     pages: BTreeMap<u64, SegmentPage>,
     /// The number of segments in all pages.
     len: usize,
+    /// Whether a snapshot gets [terse pages](terse_page), which need format level 5.
+    pub(super) is_terse: bool,
 }
 
 /// In id order, without spare capacity.
@@ -36,6 +40,13 @@ fn page_of(id: &SegmentId) -> u64 {
 impl SegmentTable {
     pub fn len(&self) -> usize {
         self.len
+    }
+
+    /// Has the next snapshot store all pages anew, so that all members store the same bytes.
+    pub(super) fn make_terse(&mut self) {
+        if !std::mem::replace(&mut self.is_terse, true) {
+            self.pages.values_mut().for_each(|it| _ = it.rows_mut());
+        }
     }
 
     pub fn get(&self, id: &SegmentId) -> Option<&SegmentRecord> {
@@ -117,14 +128,20 @@ impl Index<&SegmentId> for SegmentTable {
 
 impl Serialize for SegmentTable {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(self.pages.values())
+        let encode = |rows: &[_]| match self.is_terse {
+            true => terse_page::store(rows),
+            false => codec::store_compressed(rows),
+        };
+        to.collect_seq(self.pages.values().map(|page| page.stored(encode)))
     }
 }
 
 impl<'de> Deserialize<'de> for SegmentTable {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let mut table = SegmentTable::default();
-        for page in Vec::<SegmentPage>::deserialize(from)? {
+        for stored in Vec::<Bytes>::deserialize(from)? {
+            let rows = terse_page::load(&stored).map_err(D::Error::custom)?;
+            let page = SegmentPage::with_stored(rows, stored);
             let ordered = page
                 .rows()
                 .is_sorted_by(|(a, _), (b, _)| a < b && page_of(a) == page_of(b));
@@ -143,7 +160,6 @@ mod tests {
     use super::*;
 
     use seamlog_golden::{Golden, sample};
-    use seamlog_wire::codec;
 
     fn table_of(ids: &[u64]) -> SegmentTable {
         let mut table = SegmentTable::default();
@@ -173,14 +189,42 @@ mod tests {
         assert_eq!((codec::store(&clone), clone), (stored, table_of(&ids)));
     }
 
+    /// Returns a table whose segments 1 and 64 are offloaded, and whose segment 2 is not.
+    fn terse_table() -> SegmentTable {
+        let mut table = table_of(&[2]);
+        for id in [1, 64] {
+            table.insert(SegmentId(id), terse_page::sample_record());
+        }
+        table.make_terse();
+        table
+    }
+
+    #[test]
+    fn a_terse_table_loses_nothing_and_stores_no_page_of_before() {
+        let mut table = terse_table();
+        let terse = codec::store(&table);
+        let mut loaded: SegmentTable = codec::load(&terse).expect("it was stored");
+        assert!(loaded.iter().eq(table.iter()));
+        loaded.make_terse();
+        assert_eq!(codec::store(&loaded), terse);
+
+        table = terse_table();
+        table.is_terse = false;
+        assert!(codec::store(&table).len() > terse.len() + 300);
+        table.make_terse();
+        assert_eq!(codec::store(&table), terse);
+    }
+
     #[test]
     fn golden_snapshot() {
+        let terse: SegmentTable = codec::load(&codec::store(&terse_table())).expect("it is sound");
         Golden::new("snapshot")
             .with_empty(&["segments", "history", "changes"])
             .stored::<crate::RollRecord>("RollRecord")
             .stored::<crate::Meta>("Meta")
             .stored::<SegmentRecord>("SegmentRecord")
             .stored_value("SegmentTable", "", &table_of(&[1, 63]))
+            .stored_value("SegmentTable", "terse", &terse)
             .check();
     }
 }

@@ -70,6 +70,8 @@ impl Meta {
             state: SegmentState::Planned,
             chosen: false,
             is_output: false,
+            is_merged: false,
+            merged_next: None,
             off_chain: false,
             bytes: 0,
             sealed_at_ms: 0,

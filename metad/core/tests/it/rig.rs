@@ -103,7 +103,7 @@ pub struct Rig {
     /// takeover.
     pub kill_leader_after: Option<(u64, bool)>,
     /// The settings for each new leader's planner.
-    timing: PlannerTiming,
+    pub timing: PlannerTiming,
     /// Proposals that are not committed yet, oldest first.
     queue: VecDeque<(ProposalId, Command)>,
     /// Every answer that the planner has given.

@@ -103,6 +103,7 @@ fn describe(view: &EngineGuard<'_>, topic: TopicView, chain_limit: usize) -> Top
             stuck: view.planner().stuck(view.now, meta, range.id),
             unserved: view.planner().unserved(view.now, meta, range.id),
             compaction: view.planner().compaction(view.now, meta, range.id),
+            merge: view.planner().merge(view.now, meta, range.id),
         }
     });
     let bucket = meta.bucket_use([topic.id].into_iter());
@@ -125,7 +126,7 @@ fn segment_info(guard: &EngineGuard<'_>, id: SegmentId) -> Option<SegmentInfo> {
         state: (&view.state).into(),
         start: view.start(),
         end: view.state.decision().map(|decision| decision.end),
-        next: view.state.decision().map(|decision| decision.next.0),
+        next: view.next_in_chain().map(|next| next.0),
         prior: view.spec.prior.map(|prior| prior.0),
         replicas: view.spec.replicas.iter().map(|node| node.0).collect(),
         copies: guard.planner().segment_copies(guard.now, meta, id),
@@ -140,6 +141,7 @@ fn segment_info(guard: &EngineGuard<'_>, id: SegmentId) -> Option<SegmentInfo> {
         bytes: kept.bytes,
         sealed_at_ms: kept.sealed_at_ms,
         object: view.object.map(|object| *object),
+        is_merged: kept.is_merged,
     })
 }
 

@@ -49,6 +49,12 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
             &metrics.compactions_waiting,
             guard.planner().compactions_waiting(),
         );
+        set(&metrics.merges_waiting, guard.planner().merges_waiting());
+        let limit = guard.planner().max_segments();
+        set(&metrics.segments_known, meta.segment_count());
+        set(&metrics.segments_limit, limit);
+        let left_s = meta.ms_until_segments(limit).map(|ms| ms as f64 / 1e3);
+        (metrics.segments_seconds_left).set(left_s.unwrap_or(f64::INFINITY));
         set(&metrics.balance_credits, guard.planner().balance_credits());
         set(&metrics.rolls, counts.used);
         let values = [counts.made, counts.used, counts.reclaimed, counts.open];

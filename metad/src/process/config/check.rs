@@ -2,6 +2,7 @@
 
 use super::{EtcdConfig, LimitsConfig, MetadConfig, TimingConfig};
 use crate::process::error::StartError;
+use metad_core::MAX_MERGE_INPUTS;
 use seamlog_service::memory_limit::MIN_MEMORY_BYTES;
 use seamlog_service::settings::{Mistakes, Settings};
 use seamlog_transport::Role;
@@ -62,6 +63,13 @@ impl Settings for MetadConfig {
         mistakes.positive("repair.queued_repairs", self.repair.queued_repairs as u64);
         mistakes.within("bucket.backup_ms", self.bucket.backup_ms, 100..=1_800_000);
         mistakes.within("bucket.keep_ms", self.bucket.keep_ms, 1000..=1 << 40);
+        let factor = self.bucket.merge_factor;
+        mistakes.require(
+            "bucket.merge_factor",
+            factor != 1 && factor <= MAX_MERGE_INPUTS,
+            format!("it is {factor}; use 2 to {MAX_MERGE_INPUTS}, or 0 for no merges"),
+        );
+        mistakes.positive("limits.segments", self.limits.segments);
         self.access.check(mistakes);
         check_members(self, mistakes);
         check_timing(&self.timing, mistakes);

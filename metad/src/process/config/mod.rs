@@ -181,6 +181,10 @@ pub struct LimitsConfig {
     /// refuses new topics. Existing topics go on rolling, so their segments can still exceed it.
     /// The default is at most 80 % of the memory limit of the process's cgroup.
     pub memory_bytes: usize,
+    /// The number of segments for which nodes and routers have memory; the default fits 2 GiB.
+    /// Health warns at half of it, or 180 days before the cluster reaches it. metad lowers it to
+    /// one segment for each KiB of its own `memory_bytes`. It refuses no segment beyond it.
+    pub segments: u64,
     /// The most rolls that the leader prepares at once for the primaries of one node; at least 1.
     /// Segments that wait for their turn go on taking appends.
     pub rolls_per_node: usize,
@@ -215,6 +219,7 @@ impl Default for LimitsConfig {
             keep_log_bytes: storage.keep_log_bytes,
             keep_log_entries: storage.keep_log_entries,
             memory_bytes: 4 << 30,
+            segments: PlannerTiming::default().max_segments,
             rolls_per_node: PlannerTiming::default().rolls_per_node,
             watch_updates: 16_384,
             listed_segments: 50_000,
@@ -223,11 +228,15 @@ impl Default for LimitsConfig {
     }
 }
 
+/// What a segment costs the leader at most, with its share of Raft's snapshot and of a backup.
+const SEGMENT_MEMORY_BYTES: usize = 1 << 10;
+
 impl MetadConfig {
     /// Returns the settings that the planner uses. The limit on concurrent recoveries keeps its
     /// default.
     pub fn planner_timing(&self) -> PlannerTiming {
         let timing = &self.timing;
+        let own_segments = (self.limits.memory_bytes / SEGMENT_MEMORY_BYTES) as u64;
         PlannerTiming {
             node_heartbeat_ms: timing.node_heartbeat_ms,
             node_suspect_ms: timing.node_suspect_ms,
@@ -238,6 +247,7 @@ impl MetadConfig {
             ready_timeout_ms: timing.ready_timeout_ms,
             recovery_patience_ms: timing.recovery_patience_ms,
             tick_ms: timing.tick_ms,
+            max_segments: self.limits.segments.min(own_segments),
             balance: self.balance,
             repair: self.repair,
             bucket: self.bucket,

@@ -293,6 +293,9 @@ pub struct RangeInfo {
     /// `None` unless the topic is compacted, or a compaction is due to erase deleted records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compaction: Option<crate::compaction::CompactionInfo>,
+    /// Says in a sentence how far the merge of small segments is, if one runs or waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub merge: Option<String>,
 }
 
 impl RangeInfo {
@@ -320,10 +323,10 @@ pub struct SegmentInfo {
     pub start: Option<Offset>,
     /// The offset after the last record; `None` until the segment is sealed.
     pub end: Option<Offset>,
-    /// The id of the successor; `None` until the segment is sealed.
+    /// The id of the next segment in the chain; `None` until this one is sealed.
     pub next: Option<u64>,
     /// The id of the segment that this one was prepared to follow; `None` for a range's first, and
-    /// for one that compaction has made.
+    /// for one that a compaction or a merge has made.
     pub prior: Option<u64>,
     /// The ids of the nodes that the segment was written to. The first one is the primary.
     pub replicas: Vec<u32>,
@@ -342,6 +345,9 @@ pub struct SegmentInfo {
     /// The segment's object in the bucket. The segment is offloaded if it also has no holders.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<crate::bucket::Object>,
+    /// A merge has made the segment from smaller ones.
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub is_merged: bool,
 }
 
 /// A recovery of a segment whose primary failed.

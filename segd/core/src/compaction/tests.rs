@@ -237,6 +237,22 @@ fn only_a_committed_record_replaces_another_and_a_compaction_stops_at_an_open_tr
 }
 
 #[test]
+fn the_rules_of_a_merge_keep_each_entry_byte_for_byte() -> Outcome {
+    let mut log = Log::default();
+    log.append(&[(Some(1), Some(0)), (Some(1), None)], Compression::Lz4)?;
+    log.write(7, &[1])?;
+    log.mark(7, txn::Outcome::Abort)?;
+    log.entries.push(batch::gap(log.end, 100)?);
+    log.end = log.end.plus(100);
+    log.write(8, &[2])?;
+    let (entries, rules) = (log.entries.clone(), CompactionRules::KEEP_ALL);
+    log.clean = rules.clean;
+    log.compact(rules.floor, rules.horizon, rules.max_keys)?;
+    assert_eq!(log.entries, entries);
+    Ok(())
+}
+
+#[test]
 fn a_map_without_room_for_more_outcomes_awaits_no_marker() -> Outcome {
     let mut log = Log::default();
     let zero = Offset(0);

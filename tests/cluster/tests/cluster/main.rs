@@ -41,6 +41,7 @@ mod links_and_disks;
 mod loss;
 mod many_ranges;
 mod members;
+mod merges;
 mod metad_paused;
 mod moves;
 mod names;

@@ -64,7 +64,7 @@ async fn quiet_topics_expire_and_seeks_go_by_arrival() {
 }
 
 /// Returns the offset that `ListOffsets` finds for `timestamp`. Repeats it after an error.
-fn list_offset(cluster: &Cluster, timestamp: i64) -> i64 {
+pub fn list_offset(cluster: &Cluster, timestamp: i64) -> i64 {
     const LIST_OFFSETS_V1: [i16; 2] = [2, 1];
     let router = cluster.lab.topology().expect("a cluster").kafka_addrs()[0];
     let mut offset = 0;

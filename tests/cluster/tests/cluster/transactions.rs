@@ -29,7 +29,7 @@ async fn put(transaction: &mut Transaction<'_>, range: u32, value: &'static str)
 }
 
 /// Returns the offset and the value of each record of a range, like `0:a 2:b`.
-async fn read(topic: &Topic, range: u32, isolation: Isolation) -> String {
+pub async fn read(topic: &Topic, range: u32, isolation: Isolation) -> String {
     let builder = topic.client.consumer(topic.name).range(range).follow(false);
     let mut consumer = builder.isolation(isolation).build().await.expect("built");
     let mut records = Vec::new();

@@ -95,6 +95,9 @@ pub fn describe(topic: &TopicInfo, ends: &BTreeMap<u32, Offsets>, out: &mut Out)
         for line in range.compaction.iter().flat_map(lines) {
             out.line(format!("  {line}"))?;
         }
+        if let Some(merge) = &range.merge {
+            out.line(format!("  {merge}"))?;
+        }
         let counted = range.compaction.as_ref().map_or("RECORDS", |_| "OFFSETS");
         let headings = [
             "  SEGMENT",
@@ -211,6 +214,7 @@ fn segment_row(segment: &SegmentInfo, ends: Option<&Offsets>) -> [String; 7] {
     let warning = match &segment.copies {
         copies if copies.unreadable => ", UNREADABLE",
         copies if copies.under_replicated => ", under-replicated",
+        _ if segment.is_merged => ", merged",
         _ => "",
     };
     [

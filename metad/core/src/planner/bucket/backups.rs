@@ -31,6 +31,10 @@ pub struct BucketSettings {
     /// The bucket keeps about 24 backups, spread over this many milliseconds of uptime. Deleted
     /// records stay in the bucket for as long, and up to an eighth longer.
     pub keep_ms: u64,
+    /// Nodes merge small offloaded segments into one that is this many times as large, from 2 to
+    /// 256. A lower factor leaves fewer segments, and copies each byte more often. 0 switches
+    /// merges off.
+    pub merge_factor: u64,
 }
 
 impl Default for BucketSettings {
@@ -38,6 +42,7 @@ impl Default for BucketSettings {
         BucketSettings {
             backup_ms: 60_000,
             keep_ms: 24 * 3_600_000,
+            merge_factor: 8,
         }
     }
 }

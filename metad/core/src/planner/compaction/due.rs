@@ -76,10 +76,10 @@ impl Front {
     fn add(&mut self, cx: Context<'_>, id: SegmentId, segment: &SegmentRecord) {
         let state = cx.meta.compaction.of(segment.range);
         let end = segment.state.decision().map(|it| it.end);
-        self.new_segments += usize::from(!segment.is_output);
+        self.new_segments += usize::from(!segment.is_compacted());
         self.has_offsets |= segment.has_sealed_records();
         // The outputs lack a transaction's marker, and compacting them again would not find it.
-        let waits = segment.is_output && state.awaits_marker;
+        let waits = segment.is_compacted() && state.awaits_marker;
         if !segment.has_sealed_records() || end <= Some(state.clean) || waits {
             self.clean_bytes += segment.bytes;
             return;
@@ -87,9 +87,9 @@ impl Front {
         self.dirty_bytes += segment.bytes;
         let half_lag_ms = cx.meta.config_of(segment).half_compaction_lag_ms();
         let is_old = half_lag_ms.is_some_and(|ms| age_ms(cx, segment) >= ms);
-        self.is_urgent |= is_old || segment.is_output;
-        self.has_dirty_output |= segment.is_output;
-        self.is_requested |= if segment.is_output {
+        self.is_urgent |= is_old || segment.is_compacted();
+        self.has_dirty_output |= segment.is_compacted();
+        self.is_requested |= if segment.is_compacted() {
             state.clean < state.requested_end
         } else {
             Some(id) <= state.requested
@@ -177,7 +177,7 @@ fn due_compaction(cx: Context<'_>, range: RangeId) -> Option<Due> {
         let segment = cx.meta.record(id);
         if age_ms(cx, segment) < config.min_compaction_lag_ms {
             // A compaction takes all outputs of the one before, or none.
-            if segment.is_output {
+            if segment.is_compacted() {
                 return None;
             }
             break;
@@ -196,7 +196,7 @@ fn due_compaction(cx: Context<'_>, range: RangeId) -> Option<Due> {
             }
             break;
         }
-        is_full |= !segment.is_output && front.is_full();
+        is_full |= !segment.is_compacted() && front.is_full();
         if is_full && front.is_due(config) {
             break;
         }

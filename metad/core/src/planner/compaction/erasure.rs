@@ -24,8 +24,8 @@ pub(super) fn due_erasure(cx: Context<'_>, range: RangeId) -> Option<Need> {
     let mut inputs = Vec::new();
     for id in cx.meta.chain(range) {
         let segment = cx.meta.record(id);
-        // A compaction takes all outputs of the one before.
-        if !segment.is_output && segment.state.start() >= Some(floor) {
+        // A compaction takes all outputs of the one before, but none of a merge.
+        if !segment.is_compacted() && segment.state.start() >= Some(floor) {
             break;
         }
         if id == head || Some(id) == record.last_filled {

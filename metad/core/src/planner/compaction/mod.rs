@@ -4,7 +4,8 @@
 //! A tick finds the ranges that are `due`, for compaction or for the `erasure` of deleted records.
 //! They queue in `turns`, and `start` plans a compaction when the nodes to run it, its compactors,
 //! are free. The compactors get their order and report with their heartbeats. `finish` swaps the
-//! outputs in, and `replaced` later has the inputs deleted.
+//! outputs in, and `replaced` later has the inputs deleted. The `merges` of small offloaded
+//! segments have a queue of their own, and then take the same steps.
 //!
 //! The state holds each compaction, and the compactors repeat their reports, so a new leader goes
 //! on with it.
@@ -12,15 +13,20 @@
 mod due;
 mod erasure;
 mod finish;
+mod merge_choice;
+mod merges;
 mod replaced;
 mod start;
 mod turns;
+
+pub use merge_choice::MAX_MERGE_INPUTS;
 
 use super::rolls::roll_request;
 use super::{Bucket, Context, Copies, Nodes, Outbox};
 use crate::Command;
 use crate::state::compaction::RunningCompaction;
 use due::{Need, compacted_config, due, ready};
+use merges::Merges;
 use seamlog_wire::compaction::{CompactionInfo, CompactorReport, CompactorState};
 use seamlog_wire::copies::CopyOrder;
 use seamlog_wire::meta::RollReason;
@@ -46,6 +52,7 @@ pub(super) struct Compaction {
     /// The latest report of each node.
     reports: BTreeMap<NodeId, NodeReport>,
     turns: Turns,
+    merges: Merges,
 }
 
 impl Compaction {
@@ -140,6 +147,7 @@ impl Compaction {
             self.finish_compaction(cx, nodes, copies, bucket, out, *range);
         }
         self.delete_inputs(cx, out);
+        self.merges.tick(cx);
         self.start_compactions(cx, nodes, copies, bucket, out);
     }
 
@@ -156,9 +164,10 @@ impl Compaction {
         use crate::CompactionStep::{Fail, Swap};
         if let Command::Compact {
             step: Swap { .. } | Fail { .. },
-            ..
+            range,
         } = command
         {
+            self.merges.search_again(cx, *range);
             self.start_compactions(cx, nodes, copies, bucket, out);
         }
     }
@@ -172,7 +181,7 @@ impl Compaction {
             return None;
         }
         let state = all.of(range);
-        let compaction = all.running.get(&range);
+        let compaction = all.running.get(&range).filter(|it| !it.is_merge());
         let waits = due.as_ref().filter(|_| compaction.is_none());
         let waits = waits.map(|due| match due.need {
             _ if due.rests(cx, range) => "the range rests after its last compaction",
@@ -189,6 +198,26 @@ impl Compaction {
             failure: state.failure.as_ref().map(|it| it.why.clone()),
             failures: state.failures,
             replaced_bytes: sizes.sum(),
+        })
+    }
+
+    /// Says for operators how far the range's merge is, if one runs or waits.
+    pub fn describe_merge(&self, cx: Context<'_>, range: RangeId) -> Option<String> {
+        let all = &cx.meta.compaction;
+        let now = match all.running.get(&range).filter(|it| it.is_merge()) {
+            Some(merge) => {
+                let (count, percent) = (merge.inputs().count(), self.percent_done(cx, merge));
+                format!("a merge of {count} segments is at {percent} %")
+            }
+            None => {
+                let why = self.merges.turns.waiting.get(&range)?.why.as_deref();
+                let why = why.unwrap_or("the nodes work on other ranges first");
+                format!("a merge of small segments waits: {why}")
+            }
+        };
+        Some(match &all.of(range).failure {
+            Some(failure) => format!("{now}; the last attempt FAILED: {}", failure.why),
+            None => now,
         })
     }
 
@@ -222,7 +251,11 @@ impl Compaction {
             let fails = state.failures >= OVERDUE_FAILURES;
             &state.failure.as_ref().filter(|_| fails)?.why
         };
-        due(cx, range).map(|_| why.to_owned())
+        let merges = cx.meta.is_merging(range) || self.merges.turns.waiting.contains_key(&range);
+        match due(cx, range) {
+            Some(_) => Some(why.to_owned()),
+            None => merges.then(|| format!("merges of small segments keep failing: {why}")),
+        }
     }
 
     fn stalled_compactor(&self, cx: Context<'_>, range: RangeId) -> Option<NodeId> {
@@ -238,5 +271,10 @@ impl Compaction {
     /// Returns the number of ranges that wait for their turn.
     pub fn waiting(&self) -> usize {
         self.turns.waiting.len()
+    }
+
+    /// Returns the number of ranges that wait for a merge.
+    pub fn merges_waiting(&self) -> usize {
+        self.merges.turns.waiting.len()
     }
 }

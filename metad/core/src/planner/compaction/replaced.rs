@@ -52,7 +52,7 @@ pub(super) fn has_room(cx: Context<'_>, range: RangeId, hurries: bool) -> bool {
     let mut old_bytes = 0;
     let mut new_bytes = 0;
     for segment in state.replaced_in(range).map(|id| cx.meta.record(id)) {
-        if segment.is_output {
+        if segment.is_compacted() {
             old_bytes += segment.bytes;
         } else {
             new_bytes += segment.bytes;

@@ -43,6 +43,11 @@ impl Turns {
         self.owners.front()?.1.front().copied()
     }
 
+    /// Leaves `range` at the front, where it waits only for free nodes.
+    pub fn keep_turn(&mut self, range: RangeId) {
+        self.waiting.entry(range).and_modify(|it| it.why = None);
+    }
+
     /// Ends the turn of [`Self::next`]. With a reason the range waits for another turn.
     pub fn end_turn(&mut self, why: Option<String>) {
         let Some((owner, mut ranges)) = self.owners.pop_front() else {

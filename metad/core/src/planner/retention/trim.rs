@@ -54,8 +54,10 @@ pub(super) fn due_trim(cx: Context<'_>, range: RangeId) -> Option<Command> {
     let record = &cx.meta.ranges[&range];
     let first = record.first?;
     let last_filled = record.last_filled?;
-    // A trim makes the running compaction fail, and frequent trims would let none finish.
-    if let Some(compaction) = cx.meta.compaction.running.get(&range) {
+    // A trim makes the running compaction fail, and frequent trims would let none finish. It rarely
+    // reaches the inputs of a merge, which are then not worth one.
+    let running = cx.meta.compaction.running.get(&range);
+    if let Some(compaction) = running.filter(|it| !it.is_merge()) {
         let has_age = config.cleanup.applies_retention() && config.retention_ms > 0;
         let tenth_ms = has_age.then_some(config.retention_ms / 10);
         let first_ms = tenth_ms.unwrap_or(u64::MAX).min(COMPACTION_PATIENCE_MS.0);
@@ -83,7 +85,7 @@ pub(super) fn due_trim(cx: Context<'_>, range: RangeId) -> Option<Command> {
         if keep == last_filled || !(is_expired || is_deleted) {
             break;
         }
-        keep = sealed.next;
+        keep = segment.next_in_chain()?;
     }
     (keep != first).then_some(Command::Trim { range, first, keep })
 }

@@ -4,8 +4,9 @@
 //! A compaction replaces the sealed segments at the front of a chain, its inputs, with new ones,
 //! its outputs. The *swap* is the command that exchanges them. An output is off the chain until the
 //! swap, and an input after it. No new read goes to a segment that is off the chain, and nobody
-//! repairs it.
+//! repairs it. A `merge` is a compaction that removes nothing, and whose inputs lie anywhere.
 
+mod merge;
 mod plan;
 mod swap;
 
@@ -14,7 +15,7 @@ pub use plan::CompactionPlan;
 use super::{CommandResult, Meta};
 use crate::Outcome;
 use seamlog_wire::bucket::Object;
-use seamlog_wire::compaction::{CompactionOrder, CompactionResult};
+use seamlog_wire::compaction::{CompactionInput, CompactionOrder, CompactionResult};
 use seamlog_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -137,9 +138,20 @@ pub(crate) struct RunningCompaction {
     pub compactors: Vec<(NodeId, Incarnation)>,
     /// The cluster's uptime at the plan.
     pub began_ms: u64,
+    /// Set for a merge: the segment before its inputs. Retention may have trimmed it since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub merges_after: Option<SegmentId>,
 }
 
 impl RunningCompaction {
+    pub fn is_merge(&self) -> bool {
+        self.merges_after.is_some()
+    }
+
+    pub fn inputs(&self) -> impl Iterator<Item = &CompactionInput> {
+        self.order.outputs.iter().flat_map(|(_, inputs)| inputs)
+    }
+
     pub fn outputs(&self) -> impl Iterator<Item = SegmentId> {
         self.order.outputs.iter().map(|(id, _)| *id)
     }
@@ -178,6 +190,12 @@ impl Meta {
     /// Returns the offset below which the range has at most one record of each key.
     pub fn clean_offset(&self, range: RangeId) -> Offset {
         self.compaction.of(range).clean
+    }
+
+    /// Returns whether a merge runs in the range.
+    pub fn is_merging(&self, range: RangeId) -> bool {
+        let running = self.compaction.running.get(&range);
+        running.is_some_and(RunningCompaction::is_merge)
     }
 
     pub(super) fn compact(&mut self, range: RangeId, step: &CompactionStep) -> CommandResult {

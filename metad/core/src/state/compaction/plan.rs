@@ -1,7 +1,7 @@
 //! Applies the command that starts a compaction.
 //!
-//! The inputs begin at the front of the chain, because a segment's footer names its successor, and
-//! only the front has no predecessor. They end before the segment that keeps the producer table.
+//! The inputs begin at the front of the chain, unless they are those of a merge. They end before
+//! the segment that keeps the producer table.
 
 use super::RunningCompaction;
 use crate::state::records::SegmentRecord;
@@ -9,6 +9,7 @@ use crate::state::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
 use seamlog_wire::compaction::{CompactionInput, CompactionOrder, CompactionRules};
 use seamlog_wire::meta::{BeginRight, SegmentState};
+use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +30,10 @@ pub struct CompactionPlan {
     pub config_index: u32,
     /// The cluster's uptime at the proposal.
     pub uptime_ms: u64,
+    /// Makes the compaction a merge of the segments after this one, which ignores `max_keys` and
+    /// `horizon`. It needs format level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub merges_after: Option<SegmentId>,
 }
 
 impl Meta {
@@ -53,29 +58,60 @@ impl Meta {
         let ids = Vec::from_iter(plan.inputs.iter().map(|_| self.allocate_id()));
         let mut outputs = Vec::new();
         for (index, (&id, inputs)) in ids.iter().zip(&plan.inputs).enumerate() {
-            let output = self.new_output(range, inputs, ids.get(index + 1).copied(), &compactors);
+            let next = ids.get(index + 1).copied();
+            let mut output = self.new_output(range, inputs, next, &compactors);
+            output.is_merged = plan.merges_after.is_some();
+            if output.is_merged && traps::active(Trap::MergeAgesByOldest) {
+                output.sealed_uptime_ms = self.record(inputs[0]).sealed_uptime_ms;
+            }
             self.segments.insert(id, output);
             self.changed.segments.insert(id, None);
             let inputs = inputs.iter().filter_map(|input| self.as_input(*input));
             outputs.push((id, inputs.collect()));
         }
-        let rules = CompactionRules {
-            floor: self.ranges[&range].log_start(),
-            clean: self.clean_offset(range),
-            horizon: plan.horizon,
-            max_keys: plan.max_keys,
-        };
         let compaction = RunningCompaction {
             order: CompactionOrder {
                 compaction: ids[0],
-                rules,
+                rules: self.rules_of(range, plan),
                 outputs,
             },
             compactors: plan.compactors.clone(),
             began_ms: plan.uptime_ms,
+            merges_after: plan.merges_after,
         };
         self.compaction.running.insert(range, compaction);
         Ok(Outcome::Done)
+    }
+
+    fn rules_of(&self, range: RangeId, plan: &CompactionPlan) -> CompactionRules {
+        match plan.merges_after {
+            Some(_) if traps::active(Trap::MergeErases) => {
+                let first = self.record(plan.inputs[0][0]).state.decision();
+                CompactionRules {
+                    floor: first.map(|it| it.end).unwrap_or_default(),
+                    ..CompactionRules::KEEP_ALL
+                }
+            }
+            Some(_) => CompactionRules::KEEP_ALL,
+            None => CompactionRules {
+                floor: self.ranges[&range].log_start(),
+                clean: self.clean_offset(range),
+                horizon: plan.horizon,
+                max_keys: plan.max_keys,
+            },
+        }
+    }
+
+    /// Returns whether the inputs are the front of the chain, with all outputs of the compaction
+    /// before.
+    fn fits_front(&self, range: RangeId, plan: &CompactionPlan) -> bool {
+        let kept = self.ranges[&range].last_filled;
+        let mut chain = self.chain(range);
+        let is_next =
+            |id: &SegmentId| chain.next() == Some(*id) && kept.is_some_and(|kept| kept != *id);
+        let is_front = plan.inputs.iter().flatten().all(is_next);
+        let rest = chain.next();
+        is_front && rest.is_some_and(|id| !self.record(id).is_compacted())
     }
 
     fn check_plan(&self, range: RangeId, plan: &CompactionPlan) -> Result<(), &'static str> {
@@ -84,13 +120,11 @@ impl Meta {
         let is_current = plan.config_index == self.config_index(record.topic);
         require(is_current, "the topic's settings have changed")?;
 
-        let mut chain = self.chain(range);
-        let is_next = |id: &SegmentId| {
-            chain.next() == Some(*id) && record.last_filled.is_some_and(|kept| kept != *id)
+        let fits = match plan.merges_after {
+            Some(before) => self.fits_merge(range, before, plan),
+            None => self.fits_front(range, plan),
         };
-        let is_front = plan.inputs.iter().flatten().all(is_next);
-        let covers_outputs = chain.next().is_some_and(|id| !self.record(id).is_output);
-        require(is_front && covers_outputs, "the chain has changed")?;
+        require(fits, "the chain has changed")?;
 
         let has_offsets = |ids: &Vec<_>| ids.iter().any(|id| self.record(*id).has_sealed_records());
         let is_valid = !plan.inputs.is_empty()
@@ -139,17 +173,13 @@ impl Meta {
             .clone()
             .find_map(|it| it.state.start())
             .expect(CHECKED);
-        let last = records
-            .clone()
-            .next_back()
-            .and_then(|it| it.state.decision());
+        let last = records.clone().next_back().expect(CHECKED);
         let newest = records.rfind(|it| it.has_sealed_records()).expect(CHECKED);
-        let last = last.expect(CHECKED);
         SegmentRecord {
             state: SegmentState::Sealed {
                 start,
-                end: last.end,
-                next: next.unwrap_or(last.next),
+                end: last.state.decision().expect(CHECKED).end,
+                next: next.or(last.next_in_chain()).expect(CHECKED),
             },
             chosen: true,
             is_output: true,

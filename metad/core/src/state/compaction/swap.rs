@@ -3,7 +3,7 @@
 //!
 //! A swap leaves the log start where it is, and deletes nothing (invariant C3).
 
-use super::{CompactedRange, CompactionFailure, Replaced};
+use super::{CompactedRange, CompactionFailure, Replaced, RunningCompaction};
 use crate::state::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
 use seamlog_wire::bucket::Object;
@@ -25,11 +25,7 @@ impl Meta {
         if output.config_index != self.config_index(output.topic) {
             return failure("the topic's settings changed".to_owned(), None);
         }
-        let mut inputs = compaction
-            .order
-            .outputs
-            .iter()
-            .flat_map(|(_, inputs)| inputs);
+        let mut inputs = compaction.inputs();
         if let Some(input) = inputs.find(|it| self.as_input(it.segment).as_ref() != Some(it)) {
             let why = format!("retention or an accepted loss changed {}", input.segment);
             return failure(why, None);
@@ -57,7 +53,7 @@ impl Meta {
         (built, objects): (&CompactionResult, &[Object]),
         uptime_ms: u64,
     ) -> CommandResult {
-        if self.ranges[&range].first == Some(id) {
+        if self.ranges[&range].first == Some(id) || self.sealed(id).is_some_and(|it| it.is_merged) {
             return Ok(Outcome::Done);
         }
         let compaction = self.compaction.running.get(&range);
@@ -82,12 +78,7 @@ impl Meta {
         }
 
         let compaction = self.compaction.running.remove(&range).expect("found above");
-        let inputs = compaction
-            .order
-            .outputs
-            .iter()
-            .flat_map(|(_, inputs)| inputs);
-        let inputs = Vec::from_iter(inputs.map(|input| input.segment));
+        let inputs = Vec::from_iter(compaction.inputs().map(|input| input.segment));
         let mut sealed_bytes = self.ranges[&range].sealed_bytes;
         for &input in &inputs {
             self.holdings.remove(&self.segments[&input]);
@@ -101,8 +92,12 @@ impl Meta {
             self.holdings.add(&self.segments[&output]);
             sealed_bytes += bytes;
         }
-        let record = self.range_mut(range);
-        (record.first, record.sealed_bytes) = (Some(id), sealed_bytes);
+        self.range_mut(range).sealed_bytes = sealed_bytes;
+        let before = compaction.merges_after;
+        match before.filter(|it| self.sealed(*it).is_some()) {
+            Some(before) => self.change(before).merged_next = Some(id),
+            None => self.range_mut(range).first = Some(id),
+        }
         self.swap_objects(range, &Vec::from_iter(compaction.outputs()), objects);
         let swaps = self.compaction.replaced.entry(range).or_default();
         swaps.push(Replaced {
@@ -111,10 +106,26 @@ impl Meta {
             inputs,
         });
 
-        self.note_requested_end(range);
-
         // Without this, the next leader could continue from an uptime before the swap.
         self.uptime_ms = self.uptime_ms.max(uptime_ms);
+        if !compaction.is_merge() {
+            self.note_compacted(range, &compaction, built, uptime_ms);
+        }
+        if let Some(state) = self.compaction.ranges.get_mut(&range) {
+            (state.failures, state.failure) = (0, None);
+        }
+        Ok(Outcome::Done)
+    }
+
+    /// Records what a compaction has removed, and lets the range rest.
+    fn note_compacted(
+        &mut self,
+        range: RangeId,
+        compaction: &RunningCompaction,
+        built: &CompactionResult,
+        uptime_ms: u64,
+    ) {
+        self.note_requested_end(range);
         let state = self.compaction.ranges.entry(range).or_default();
         state.clean = built.clean;
         state.awaits_marker = built.awaits_marker;
@@ -128,8 +139,6 @@ impl Meta {
             state.note_tombstones(self.uptime_ms);
         }
         state.rests_until_ms = uptime_ms + uptime_ms.saturating_sub(compaction.began_ms);
-        (state.failures, state.failure) = (0, None);
-        Ok(Outcome::Done)
     }
 
     /// Ends the compaction and reclaims its outputs. Succeeds without effect if it has ended

@@ -37,6 +37,10 @@ impl Fleet {
 #[test]
 fn a_verification_finds_a_missing_object_and_only_a_reading_finds_a_refused_one() {
     let mut fleet = Fleet::offloaded();
+    // Merges would leave fewer objects than a verification reads at once.
+    fleet.rig.timing.bucket.merge_factor = 0;
+    fleet.rig.new_leader();
+    fleet.heal(10_000);
     fleet.write(200);
     fleet.run(3 * FREED_MS);
     let objects = fleet.bucket_health().total.uploaded.segments;

@@ -9,7 +9,8 @@ use metad_core::*;
 use seamlog_wire::admin::AdminChange;
 use seamlog_wire::bucket::{JobResult, OBJECT_SOURCE, ObjectName};
 use seamlog_wire::compaction::{
-    CompactionOrder, CompactionResult, CompactorReport, CompactorState,
+    CompactionInput, CompactionOrder, CompactionResult, CompactionRules, CompactorReport,
+    CompactorState,
 };
 use seamlog_wire::copies::{CopyOrder, CopyState, Digest, FailedRepair, Inventory, Repair};
 use seamlog_wire::health::{CopyHealth, HealthState};
@@ -355,7 +356,7 @@ impl Fleet {
     }
 
     /// Makes the outputs of the node's compaction, each with a tombstone and a tenth of a segment's
-    /// size.
+    /// size. That of a merge has the size of its inputs.
     fn compactor_report(&mut self, node: u32) -> CompactorReport {
         let meta = &self.rig.meta;
         let disk = self.disks.entry(node).or_default();
@@ -369,8 +370,13 @@ impl Fleet {
                 disk.copies.entry(*id).or_insert(GOOD);
             }
             let end = last.state.decision().unwrap().end;
+            let size = |it: &CompactionInput| meta.seal_info(it.segment).map_or(0, |it| it.bytes);
+            let bytes = match order.rules == CompactionRules::KEEP_ALL {
+                true => order.outputs[0].1.iter().map(size).sum(),
+                false => SEGMENT_BYTES / 10,
+            };
             let built = CompactionResult {
-                outputs: vec![(Digest(7), SEGMENT_BYTES / 10); ids.len()],
+                outputs: vec![(Digest(7), bytes); ids.len()],
                 clean: disk.map_ends_at.map_or(end, |at| at.min(end)),
                 has_new_tombstones: order.rules.clean < end,
                 awaits_marker: false,

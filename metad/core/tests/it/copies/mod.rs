@@ -10,6 +10,7 @@ mod fleet;
 mod holes;
 mod hosts;
 mod journals;
+mod merges;
 mod moves;
 mod repairs;
 mod spares;

@@ -79,10 +79,20 @@ impl TimeIndexes {
                     largest_ms,
                 });
             }
-            next = decision.map(|it| it.next);
+            next = decision.and_then(|it| self.after(range, it));
             tokio::task::coop::consume_budget().await;
         }
         Ok(spans)
+    }
+
+    /// Returns the segment after the one that has ended so. A merge may have replaced the
+    /// successor.
+    fn after(&self, range: RangeId, Decision { end, next }: Decision) -> Option<SegmentId> {
+        let chains = self.cluster.metadata.read();
+        if chains.discarded(next) {
+            return chains.locate(range, end);
+        }
+        Some(next)
     }
 
     /// Returns how `segment` has ended, if it has. Its primary knows that before metad does.
