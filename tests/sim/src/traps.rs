@@ -14,7 +14,7 @@ use std::path::Path;
 use std::time::Instant;
 
 /// Only a run with a bucket reaches these traps, so their campaign has one in every seed.
-const BUCKET_TRAPS: [Trap; 8] = [
+const BUCKET_TRAPS: [Trap; 11] = [
     Trap::GcTakesUnnamed,
     Trap::GcBeforeBackup,
     Trap::NoReadBack,
@@ -23,6 +23,9 @@ const BUCKET_TRAPS: [Trap; 8] = [
     Trap::FreeBeforeBackup,
     Trap::TimeoutIsCorruption,
     Trap::SwapBeforeUpload,
+    Trap::MergeErases,
+    Trap::MergeAgesByOldest,
+    Trap::MergeIgnoresSpan,
 ];
 
 /// Likewise for the members whose ranges routers assign.

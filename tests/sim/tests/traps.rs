@@ -74,6 +74,9 @@ fn the_campaign_catches_the_traps_of_the_bucket() {
         ("stale-reading", "B2"),
         ("free-before-backup", "B2"),
         ("swap-before-upload", "B5"),
+        ("merge-erases", "C1"),
+        ("merge-ages-by-oldest", "H14"),
+        ("merge-ignores-span", "C4"),
     ] {
         let flags = "--seeds 300 --jobs 1 --campaign-only --json";
         let output = sim(&format!("traps --only {trap} {flags}"));

@@ -222,7 +222,7 @@ pub fn heal() {
     with(|cluster| {
         // Reordered writes break about half of all greetings, and each failed pass doubles the rest
         // before the next. QUIC keeps the order within a stream.
-        cluster.plan.net.ordered |= cluster.plan.compaction.is_some();
+        cluster.plan.net.ordered |= cluster.plan.replaces_segments();
         let plan = &mut cluster.plan.net;
         [plan.loss_ppm, plan.dup_ppm, plan.break_ppm, plan.slow_ppm] = [0; 4];
         let routes = cluster.net.routes.iter_mut().flatten();

@@ -232,7 +232,11 @@ async fn run_metad(n: u8) {
         },
     });
     if let Some(bucket) = &plan.bucket {
-        settings["bucket"] = json!({ "backup_ms": bucket.backup_ms, "keep_ms": bucket.keep_ms });
+        settings["bucket"] = json!({
+            "backup_ms": bucket.backup_ms,
+            "keep_ms": bucket.keep_ms,
+            "merge_factor": bucket.merge_factor,
+        });
     }
     if plan.has_rules {
         let mut rules = vec!["allow User:* write topic:*", "allow User:* read topic:*"];

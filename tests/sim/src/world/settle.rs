@@ -92,6 +92,9 @@ async fn settle_load() {
         maintenance::start(compaction::request);
         wait_for(World::uncompacted).await;
     }
+    if plan().merges() {
+        ending::await_merge().await;
+    }
     // The final read then gets the old records from their objects.
     if plan().bucket.is_some() {
         wait_for(World::unuploaded).await;

@@ -13,6 +13,8 @@ use seamlog_wire::bucket::{DatedName, Folder, ObjectName};
 use seamlog_wire::meta::SegmentView;
 use seamlog_wire::topic::{AckMode, TopicConfig};
 
+const MERGE_PATIENCE_US: u64 = 8_000 * MS;
+
 /// Lets the cluster heal, and then makes the bucket hang until [`end_hang`]. Meanwhile a node loses
 /// its disk, if the topic bears that, and the cluster must repair it.
 pub async fn repair_during_hang() {
@@ -50,6 +52,18 @@ pub async fn end_hang() {
         world.reached(Situation::AckedDuringHang, true);
         world.bucket.heal();
     });
+}
+
+/// Lets the segments age for a while, if none have merged so far.
+pub async fn await_merge() {
+    let until_us = host::now_us() + MERGE_PATIENCE_US;
+    let may_come = |world: &mut World| {
+        let config = world.meta.topic_named(TOPIC).expect("it exists").config;
+        config.offloads() && world.stats.reached.count(Situation::Merged) == 0
+    };
+    while host::now_us() < until_us && world(may_come) {
+        host::sleep_us(100 * MS).await;
+    }
 }
 
 fn during_hang(missing: String) -> String {

@@ -14,6 +14,9 @@ const FIRST_SEED: u64 = 5_000;
 /// A segment needs about two seconds from its seal to the deletion of its copies.
 const MIN_FAULTS_US: u64 = 3_500 * MS;
 
+/// Segments merge only after they are offloaded, and ten times as old as they span.
+const MIN_MERGE_FAULTS_US: u64 = 5_000 * MS;
+
 /// The nodes' bucket, and how the topic uses it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct BucketPlan {
@@ -35,6 +38,9 @@ pub struct BucketPlan {
     pub hangs_at_probes: bool,
     /// Whether the faults end with the loss of all disks, and a restore from the bucket.
     pub restores: bool,
+    /// metad's `bucket.merge_factor`.
+    #[serde(default)]
+    pub merge_factor: u64,
 }
 
 /// Gives a third of the seeds a bucket, or all of them with [`FaultMode::Bucket`].
@@ -52,12 +58,20 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
         switches_us: Vec::new(),
         hangs_at_probes: false,
         restores: false,
+        merge_factor: 0,
     };
+    let merges = &mut Rng::new(plan.seed, 128);
+    if plan.compaction.is_none() && bucket.local_age_ms < FOREVER_MS {
+        bucket.merge_factor = merges.pick(&[2, 2, 2, 3]);
+    }
     if mode == FaultMode::Transactions {
         plan.bucket = Some(bucket);
         return;
     }
     plan.stretch(MIN_FAULTS_US);
+    if bucket.merge_factor > 0 {
+        prepare_merges(plan, merges);
+    }
     plan.settle_us += 30_000 * MS;
     bucket.restores = mode != FaultMode::None && rng.percent(20);
     bucket.hangs_at_probes = mode != FaultMode::None && rng.percent(20);
@@ -72,7 +86,11 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
     let first_us = plan.load.warm_up.map_or(300 * MS, |it| it.faults_us);
     let first_us = first_us.min(plan.heal_at_us);
     bucket.starts_on = plan.upgrade_at_us.is_none() && rng.percent(85);
-    let switches = u8::from(!bucket.starts_on) + rng.pick(&[0, 0, 0, 0, 1, 2, 2]);
+    let mut switches = rng.pick(&[0, 0, 0, 0, 1, 2, 2]);
+    if switches == 1 && bucket.merge_factor > 0 && merges.percent(50) {
+        switches = 2;
+    }
+    let switches = u8::from(!bucket.starts_on) + switches;
     let times = (0..switches).map(|_| rng.between(first_us, plan.heal_at_us));
     bucket.switches_us = times.collect();
     bucket.switches_us.sort_unstable();
@@ -84,6 +102,37 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
         plan.faults.sort_by_key(|(at, _)| *at);
     }
     plan.bucket = Some(bucket);
+}
+
+/// Makes the segments short and early, so that they merge during the faults. Some plans get a
+/// retention that later meets the merged ones.
+fn prepare_merges(plan: &mut Plan, rng: &mut Rng) {
+    plan.stretch(MIN_MERGE_FAULTS_US);
+    if plan.load.warm_up.is_none() {
+        plan.load.gap_us /= rng.pick(&[3, 6, 12]);
+        let topic = &mut plan.topic;
+        topic.segment_records = (topic.segment_records / 3).max(2);
+        topic.retention_bytes *= 4;
+        if rng.percent(15) || (1..=2_000).contains(&topic.retention_ms) {
+            topic.retention_ms = rng.pick(&[4_000, 6_000, 9_000]);
+        }
+    }
+    let backup_ms = rng.pick(&[100, 700]);
+    (plan.segd_limits).insert("meta_backup_ms".to_owned(), backup_ms);
+    // More merges become due as the segments age, and each failed one makes its range rest.
+    plan.settle_us += 60_000 * MS;
+}
+
+impl Plan {
+    /// Returns whether small offloaded segments merge.
+    pub fn merges(&self) -> bool {
+        self.bucket.as_ref().is_some_and(|it| it.merge_factor > 0)
+    }
+
+    /// Returns whether compactions or merges replace segments.
+    pub fn replaces_segments(&self) -> bool {
+        self.compaction.is_some() || self.merges()
+    }
 }
 
 /// Lets the restore strike during the load. Half of these plans keep no fault of their servers, so

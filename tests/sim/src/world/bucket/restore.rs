@@ -10,7 +10,7 @@ use crate::world::coverage::Situation;
 use crate::world::fault::Fault;
 use crate::world::files::sealed_offsets;
 use crate::world::kafka::{GROUP, visitor::Visitor};
-use crate::world::oracle::RecordId;
+use crate::world::oracle::{RecordId, is_merged};
 use crate::world::process::Proc;
 use crate::world::settle::{Stage, wait_for};
 use crate::world::trace::trace;
@@ -253,6 +253,8 @@ impl World {
         let end = end.map_or(start, |it| it.end);
         let ids = Vec::from_iter(uploaded.iter().map(|view| view.spec.id));
         let records = self.records_in(old, &ids);
+        let has_merged = ids.iter().any(|id| is_merged(old, *id));
+        self.reached(Situation::MergedRestored, has_merged);
         for (offset, id) in &records {
             self.oracle.readers.shown(index, *offset, *id);
         }

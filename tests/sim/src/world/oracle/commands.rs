@@ -2,6 +2,7 @@
 //! accepted holes. A holder is a node that should have a copy of a sealed segment. A hole is a run
 //! of its offsets that no live node can read.
 
+use super::is_merged;
 use crate::host;
 use crate::world::coverage::Situation;
 use crate::world::fault::Moment;
@@ -38,10 +39,13 @@ impl World {
                 Some(_) | None => {}
             }
         }
+        self.note_times(before, command);
         match command {
             Command::Compact { range, step } => {
                 let has_failed = matches!(step, CompactionStep::Fail { .. });
-                self.reached(Situation::CompactionFailed, has_failed);
+                let is_merge = before.is_merging(*range);
+                self.reached(Situation::MergeFailed, has_failed && is_merge);
+                self.reached(Situation::CompactionFailed, has_failed && !is_merge);
                 self.check_compaction(before, *range);
             }
             Command::RegisterNode(new) => {
@@ -98,6 +102,7 @@ impl World {
         if new.state.is_discarded() {
             let is_repaired = self.oracle.health.is_being_repaired(id);
             let is_trim = matches!(command, Command::Trim { .. });
+            self.reached(Situation::MergedTrimmed, is_trim && is_merged(before, id));
             self.reached(Situation::TrimDuringRepair, is_repaired && is_trim);
             self.reached(Situation::DeletionDuringRepair, is_repaired && !is_trim);
             // The oracle has not heard of this trim yet, so only an operator's floor is that high.

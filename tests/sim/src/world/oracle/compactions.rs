@@ -53,7 +53,7 @@ impl World {
     pub(super) fn note_entries(&mut self, node: NodeId, segment: SegmentId, digest: Digest) {
         let known = &mut self.oracle.compactions.entries;
         let restores = self.plan.bucket.as_ref().is_some_and(|it| it.restores);
-        if (self.plan.compaction.is_none() && !restores) || known.contains_key(&(segment, digest)) {
+        if !(self.plan.replaces_segments() || restores) || known.contains_key(&(segment, digest)) {
             return;
         }
         let mut entries = Vec::new();
@@ -85,6 +85,11 @@ impl World {
         let outputs = Vec::from_iter(new.iter().copied().filter(|id| !old.contains(id)));
         if old != new {
             self.check_segments(before, range, &inputs, &outputs);
+        }
+        if old != new && before.is_merging(range) {
+            self.check_merge(before, range, &inputs, &outputs);
+        } else if old != new {
+            self.reached(Situation::CompactionSwapped, true);
             let old = self.contents(before, &inputs);
             let new = self.contents(&self.meta, &outputs);
             self.check_records(range, outputs[0], &old, &new);
@@ -133,9 +138,9 @@ impl World {
                 .get(&end)
                 .expect("C1: an output ends with an input");
             self.oracle.health.seal_proposed_at.insert(id, *at);
-            self.oracle.compactions.ends.insert(range, end);
+            let replaced = self.oracle.compactions.ends.entry(range).or_default();
+            *replaced = end.max(*replaced);
         }
-        self.reached(Situation::CompactionSwapped, true);
         self.reached(Situation::SeveralOutputs, outputs.len() > 1);
     }
 
@@ -152,12 +157,17 @@ impl World {
         records.map(|it| (it.offset, id_of(&it))).collect()
     }
 
+    /// Returns the entries that the nodes have had in a sealed segment of `meta`.
+    pub(super) fn entries_of(&self, meta: &Meta, id: SegmentId) -> &[Bytes] {
+        let known = &self.oracle.compactions.entries;
+        let entries = meta.digest(id).and_then(|digest| known.get(&(id, digest)));
+        entries.unwrap_or_else(|| panic!("C1: no node has had all of {id}"))
+    }
+
     fn contents(&self, meta: &Meta, segments: &[SegmentId]) -> Contents {
         let mut contents = Contents::default();
         for &id in segments {
-            let known = &self.oracle.compactions.entries;
-            let entries = meta.digest(id).and_then(|digest| known.get(&(id, digest)));
-            for entry in entries.unwrap_or_else(|| panic!("C1: no node has had all of {id}")) {
+            for entry in self.entries_of(meta, id) {
                 let header = BatchHeader::parse(entry).expect("it was parsed before");
                 let base = header.base_offset;
                 let next = header.next_offset();

@@ -13,6 +13,7 @@ mod fetches;
 mod health;
 mod log;
 mod members;
+mod merges;
 mod objects;
 mod precautions;
 mod promises;
@@ -24,6 +25,7 @@ mod zones;
 pub use commits::CommitId;
 pub use log::SeenLog;
 pub use members::{Answered, MemberCommit, Term};
+pub use merges::is_merged;
 pub use records::{RecordId, Resend};
 
 use super::plan::Plan;
@@ -57,6 +59,8 @@ pub struct Oracle {
     pub objects: objects::Objects,
     /// What the compactions have read and replaced.
     pub compactions: compactions::Compactions,
+    /// The times between which each segment has got its records.
+    pub merges: merges::Merges,
     /// The outcome of each record that a producer sent.
     pub records: Records,
     /// What each consumer has received.
@@ -79,6 +83,7 @@ impl Oracle {
             members: members::Members::new(plan),
             objects: Default::default(),
             compactions: Default::default(),
+            merges: Default::default(),
             records: Records::default(),
             // The last range is the log of the Kafka group, and the last consumer is the operator.
             readers: Readers::new(plan.topic.ranges + 1, plan.sizes.consumers + 1),

@@ -5,8 +5,9 @@ use crate::host;
 use crate::world::World;
 use crate::world::coverage::Situation;
 use crate::world::files::{digest_in, sealed_offsets};
+use crate::world::settle::Stage;
 use bytes::Bytes;
-use metad_core::{Applied, BucketStep, Command, Meta};
+use metad_core::{Applied, BucketStep, Command, CompactionStep, Meta};
 use seamlog_wire::bucket::{BucketJob, BucketTask, ObjectName};
 use seamlog_wire::copies::CopyOrder;
 use seamlog_wire::meta::{MetaItem, SegmentView};
@@ -150,7 +151,14 @@ impl World {
             }
         }
         match command {
-            Command::Compact { range, .. } => self.check_reach(before, *range),
+            Command::Compact { range, step } => {
+                self.check_reach(before, *range);
+                let merges =
+                    matches!(step, CompactionStep::Swap { .. }) && before.is_merging(*range);
+                let restores = self.plan.bucket.as_ref().is_some_and(|it| it.restores);
+                let drills = self.stage == Stage::Drill && !restores;
+                self.reached(Situation::MergedInDrill, merges && drills);
+            }
             Command::Bucket(BucketStep::RecordBackup { backup, .. })
                 if before.kept_backups() != self.meta.kept_backups() =>
             {

@@ -58,7 +58,12 @@ pub async fn run(client: Client) {
         ack_quorum: usual.ack_quorum,
         bucket: usual.bucket,
         local_age_ms: usual.local_age_ms,
-        segment_records: rng.pick(&[20, 60, 1_000]),
+        // Only short segments get old enough for a merge within the drill.
+        segment_records: rng.pick(if plan().merges() {
+            &[4, 8, 20]
+        } else {
+            &[20, 60, 1_000]
+        }),
         cleanup: rng.pick(&[Cleanup::Delete, Cleanup::Delete, Cleanup::Compact]),
         ..TopicConfig::default()
     };
