@@ -91,7 +91,7 @@ impl Default for PlannerTiming {
             recovery_patience_ms: 3000,
             recoveries: 16,
             rolls_per_node: 16,
-            max_segments: 1_500_000,
+            max_segments: 1_000_000,
             balance: true,
             repair: RepairSettings::default(),
             bucket: BucketSettings::default(),

@@ -183,7 +183,7 @@ pub struct LimitsConfig {
     pub memory_bytes: usize,
     /// The number of segments for which nodes and routers have memory; the default fits 2 GiB.
     /// Health warns at half of it, or 180 days before the cluster reaches it. metad lowers it to
-    /// one segment for each KiB of its own `memory_bytes`. It refuses no segment beyond it.
+    /// one segment for each 1.5 KiB of its own `memory_bytes`. It refuses no segment beyond it.
     pub segments: u64,
     /// The most rolls that the leader prepares at once for the primaries of one node; at least 1.
     /// Segments that wait for their turn go on taking appends.
@@ -228,8 +228,8 @@ impl Default for LimitsConfig {
     }
 }
 
-/// What a segment costs the leader at most, with its share of Raft's snapshot and of a backup.
-const SEGMENT_MEMORY_BYTES: usize = 1 << 10;
+/// What a segment costs the leader at its peak, with its share of Raft's snapshot and of a backup.
+const SEGMENT_MEMORY_BYTES: usize = 1536;
 
 impl MetadConfig {
     /// Returns the settings that the planner uses. The limit on concurrent recoveries keeps its
