@@ -157,6 +157,16 @@ groups:
       summary: "A restore from the bucket would lose more than two hours of records."
       runbook_url: docs/operating/alerts.md#seamlogrestorelosshigh
 
+  - alert: SeamlogManySegments
+    expr: |
+      min by (namespace) (seam_metad_segments_seconds_left) < 180 * 86400
+      or max by (namespace) (seam_metad_segments_known / seam_metad_segments_limit) >= 0.5
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "The segments will outgrow the memory of the services."
+      runbook_url: docs/operating/alerts.md#seamlogmanysegments
+
   - alert: SeamlogAcksSlow
     expr: |
       namespace_topic:router_topic_ack_seconds:p99 > 0.1
