@@ -83,7 +83,8 @@ pub enum SegmentState {
     Ready { open_on: Vec<NodeId> },
     /// The head of its range. Its first offset is `start`.
     Open { start: Offset },
-    /// The segment holds the offsets `start..end`, and `next` is its successor. This is final.
+    /// The segment holds the offsets `start..end`, and `next` is its successor. This is final, even
+    /// if a merge replaces `next` later.
     Sealed {
         start: Offset,
         end: Offset,
@@ -222,6 +223,10 @@ pub struct SegmentView {
     /// The segment's object in the bucket. With one, `holders` may be empty.
     #[serde(default, skip_serializing_if = "is_default")]
     pub object: Option<Box<crate::bucket::Object>>,
+    /// The segment that follows in the chain, if a merge has replaced the successor in `state`. It
+    /// needs format level 5.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub merged_next: Option<SegmentId>,
 }
 
 impl SegmentView {
@@ -232,6 +237,7 @@ impl SegmentView {
             holders_version: 0,
             off_chain: false,
             object: None,
+            merged_next: None,
             spec,
             state,
             primary_incarnation: None,
@@ -255,6 +261,11 @@ impl SegmentView {
     /// Returns the first offset of an open, sealed or trimmed segment.
     pub fn start(&self) -> Option<Offset> {
         self.state.start()
+    }
+
+    /// Returns the segment that has the offsets after a sealed or trimmed one.
+    pub fn next_in_chain(&self) -> Option<SegmentId> {
+        Some(self.merged_next.unwrap_or(self.state.decision()?.next))
     }
 }
 
@@ -324,10 +335,10 @@ pub struct TopicView {
 
 /// One upsert of the watch stream.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(clippy::large_enum_variant, reason = "most items are segments")]
 pub enum MetaItem {
     Topic(TopicView),
-    Segment(SegmentView),
+    /// A receiver keeps the box, so a snapshot of a million views is never in its memory twice.
+    Segment(Box<SegmentView>),
     Node(NodeView),
     /// Sent only in a full snapshot. metad has assigned every segment id below `next_segment`. Such
     /// a segment that the snapshot does not list is in no chain.
@@ -351,6 +362,12 @@ pub enum MetaItem {
     /// The defaults for new topics. A full snapshot omits them if there are none. They need format
     /// level 5.
     TopicDefaults(crate::topic::TopicOptions),
+}
+
+impl From<SegmentView> for MetaItem {
+    fn from(view: SegmentView) -> Self {
+        MetaItem::Segment(Box::new(view))
+    }
 }
 
 /// One message of the watch stream.

@@ -5,6 +5,7 @@
 //! the version.
 
 pub(crate) mod bucket;
+mod census;
 pub(crate) mod compaction;
 mod departures;
 mod disks;
@@ -28,6 +29,7 @@ mod roll;
 mod routers;
 mod snapshot;
 mod table;
+mod terse_page;
 mod topics;
 mod transitions;
 mod trim;
@@ -117,6 +119,8 @@ pub struct Meta {
     pub(crate) bucket: bucket::BucketRecord,
     #[serde(default, skip_serializing_if = "seamlog_wire::codec::is_default")]
     topic_defaults: TopicOptions,
+    #[serde(default, skip_serializing_if = "seamlog_wire::codec::is_default")]
+    census: census::Census,
     /// The views that the current command has changed. Empty except during [`Meta::apply`].
     #[serde(skip)]
     changed: ChangedViews,
@@ -197,6 +201,7 @@ impl Meta {
             compaction: Default::default(),
             bucket: Default::default(),
             topic_defaults: TopicOptions::default(),
+            census: Default::default(),
             changed: ChangedViews::default(),
         }
     }
@@ -209,6 +214,9 @@ impl Meta {
     pub fn apply(&mut self, command: &Command) -> Applied {
         self.version += 1;
         let result = self.dispatch(command);
+        if result.is_ok() {
+            self.count_segments_if_due();
+        }
         let changed = std::mem::take(&mut self.changed);
         assert!(
             result.is_ok() || changed == ChangedViews::default(),
@@ -223,7 +231,7 @@ impl Meta {
         items.extend(changed.topics.iter().filter_map(|id| self.topic_item(*id)));
         items.extend(changed.floors.iter().filter_map(|id| self.floor_item(*id)));
         for (id, final_view) in changed.segments {
-            let view = self.segment(id).or(final_view.map(|view| *view));
+            let view = self.segment(id).map(Box::new).or(final_view);
             items.extend(view.map(MetaItem::Segment));
         }
         items.extend(
@@ -368,3 +376,6 @@ impl Meta {
         Refusal::WrongState(id, self.record(id).state.name())
     }
 }
+
+#[cfg(test)]
+mod tests;
