@@ -91,7 +91,7 @@
 
 {{- $single := "id|name|zone|host|advertise|data_dir|journal_volume|(metrics_)?listen" }}
 {{- $single = print $single "|oidc\\.(issuer|audience|ca_file)" }}
-{{- $owned := print "^(" $single "|bucket\\.url|(tls|metad|members)(\\..*)?)$" }}
+{{- $owned := print "^(" $single "|bucket\\.url|(tls|metad|members|kafka\\.listeners)(\\..*)?)$" }}
 {{- range $tier := list "metad" "segd" "router" }}
   {{- $values := get $.Values $tier }}
   {{- $tooMany := gt (int $values.replicas) (int $tls.maxReplicas) }}

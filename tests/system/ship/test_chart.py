@@ -266,8 +266,8 @@ def test_kafka_gets_a_service_for_each_router():
 def test_kafka_serves_inside_and_outside_with_logins_of_their_own():
     oidc = "oidc.issuer=https://id.example,oidc.audience=seamlog"
     outside = "kafka.outside.logins={token,password},kafka.outside.domain=log.example"
-    inside = render(ISSUER, "kafka.auth=none")
-    both = render(ISSUER, "kafka.auth=none", oidc, outside)
+    inside = render(ISSUER, "kafka.auth=none", online=False)
+    both = render(ISSUER, "kafka.auth=none", oidc, outside, online=False)
     assert restarted(inside, both) == ["router"]
     assert set(both) - set(inside) == {f"service/router-{n}-outside" for n in "123"}
     assert both["service/router-2-outside"]["spec"]["type"] == "LoadBalancer"
@@ -284,7 +284,8 @@ def test_kafka_serves_inside_and_outside_with_logins_of_their_own():
              if "outside.tls" in it or "ca_file" in it}
     assert len(named) == 3 and named < mounted
     # `--reuse-values` leaves an installation of 0.3.0 without these values.
-    older = render(ISSUER, "kafka.auth=none", "kafka.outside=null,oidc=null,console.login=null")
+    older = render(ISSUER, "kafka.auth=none", "kafka.outside=null,oidc=null,console.login=null",
+                   online=False)
     assert not restarted(inside, older)
     refused("Set oidc.issuer", "kafka.auth=sasl", outside)
     refused("Set kafka.auth and", oidc, outside)
