@@ -135,16 +135,21 @@ mod tests {
 
     #[test]
     fn an_empty_mount_point_fails_the_probe() {
-        let home = tempfile::tempdir().unwrap();
+        let home = tempfile::tempdir().expect("a folder");
         let path = |name| home.path().join(name);
-        std::fs::create_dir(path("journal")).unwrap();
-        std::fs::create_dir(path("segments")).unwrap();
+        std::fs::create_dir(path("journal")).expect("a folder");
+        std::fs::create_dir(path("segments")).expect("a folder");
         for file in ["identity", "journal/identity"] {
             assert!(probe(home.path()).is_err());
-            std::fs::write(path(file), "").unwrap();
+            std::fs::write(path(file), "").expect("a folder");
         }
-        probe(home.path()).unwrap();
-        assert_eq!(std::fs::read_dir(path("segments")).unwrap().count(), 0);
+        probe(home.path()).expect("a folder");
+        assert_eq!(
+            std::fs::read_dir(path("segments"))
+                .expect("a folder")
+                .count(),
+            0
+        );
     }
 
     #[test]
