@@ -83,7 +83,8 @@ def start_from(backup):
         for tier in reversed(TIERS):
             began = time.monotonic()
             cluster.seam(f"dev restart {tier}-1", timeout_s=START_S)
-            until(f"{tier}-1 to be ready", lambda: is_ready(cluster, tier), timeout_s=START_S)
+            until(f"{tier}-1 to be ready", lambda tier=tier: is_ready(cluster, tier),
+                  timeout_s=START_S)
             yield Figure(f"{tier}: a restart", time.monotonic() - began, "s", better=LOWER)
         for tier in TIERS:
             peak = max(peaks[tier], peak_mib(cluster.processes(tier)))

@@ -150,8 +150,10 @@ fn print(quotas: &[(String, Quota)], out: &mut Out) -> Result<()> {
 
 fn print_usage(uses: &[(String, StorageUse)], out: &mut Out) -> Result<()> {
     if out.is_json() {
-        let row = |(name, it): &(String, StorageUse)| json!({ "principal": name, "bytes": it.bytes, "limit": it.limit });
-        return out.json(&Vec::from_iter(uses.iter().map(row)));
+        let all = uses
+            .iter()
+            .map(|(name, it)| json!({ "principal": name, "bytes": it.bytes, "limit": it.limit }));
+        return out.json(&Vec::from_iter(all));
     }
     if uses.is_empty() {
         return out.line("no topic counts against a limit: see `seam quota set --help`");
