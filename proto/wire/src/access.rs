@@ -66,8 +66,8 @@ pub struct Principal {
     pub role: Role,
     /// Its name in ACLs, quotas and the audit: `User:CN=billing`, or `User:billing`.
     pub user: Arc<str>,
-    /// Set for a certificate whose subject is more than its common name. The
-    /// [policy](crate::policy::Policy::user_of) then chooses `user` from these two.
+    /// Both names of a certificate whose subject is more than its common name. The
+    /// [policy](crate::policy::Policy::user_of) chooses which of them is `user`.
     pub certificate: Option<Arc<CertificateUsers>>,
 }
 

@@ -1,4 +1,4 @@
-//! When small offloaded segments merge, and what may meet a merge.
+//! Tests when the planner merges small offloaded segments, and what other events do to a merge.
 
 use super::fleet::{FIRST, Fleet};
 use crate::common::RANGE;
