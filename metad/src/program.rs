@@ -6,8 +6,10 @@ use crate::process::error::StartError;
 use crate::restore::Source;
 use crate::server::Metad;
 use clap::Parser;
+use seamlog_service::disk_restart::{DiskRestart, is_disk_error};
 use seamlog_service::settings::SettingsArgs;
 use std::process::ExitCode;
+use std::time::Instant;
 
 /// Runs one member of Seamlog's metadata service.
 #[derive(Parser)]
@@ -69,17 +71,46 @@ fn run(args: Args) -> anyhow::Result<()> {
                 .map_or(Source::Nodes(args.from_node), Source::File);
             return crate::restore::run(&config, source).await;
         }
-        let (telemetry, stop) =
-            seamlog_service::init("metad", &config.name, seamlog_service::STOP_LIMIT)?;
-        let server = Metad::start(config).await?;
-        seamlog_work::spawn(seamlog_service::ready::announce(server.ready_check()));
-        let outcome = server.run_until(stop).await;
-        telemetry.shutdown().await;
-        if matches!(outcome, Err(StartError::AddedAgain | StartError::WentBack)) {
-            return Err(seamlog_service::start_again());
-        }
-        Ok(outcome?)
+        serve(config).await
     })
+}
+
+/// Runs a member. If its disk fails, starts it again after a backoff, because a supervisor might do
+/// so every two seconds (ADR 129).
+async fn serve(config: MetadConfig) -> anyhow::Result<()> {
+    let (telemetry, stop) =
+        seamlog_service::init("metad", &config.name, seamlog_service::STOP_LIMIT)?;
+    let mut stop = std::pin::pin!(stop);
+    let data_dir = config.data_dir.clone();
+    let (error, restart) = match Metad::start(config).await {
+        Ok(server) => {
+            let since = Instant::now();
+            seamlog_work::spawn(seamlog_service::ready::announce(server.ready_check()));
+            let outcome = server.run_until(&mut stop).await;
+            telemetry.shutdown().await;
+            let error = match outcome {
+                Ok(()) => return Ok(()),
+                Err(StartError::AddedAgain | StartError::WentBack) => {
+                    return Err(seamlog_service::start_again());
+                }
+                Err(error) => error.into(),
+            };
+            let restart = is_disk_error(&error).then(|| DiskRestart::after(since.elapsed()));
+            (error, restart)
+        }
+        Err(error) => {
+            let error = error.into();
+            let restart = DiskRestart::after_failed_start(&error);
+            (error, restart)
+        }
+    };
+    let Some(restart) = restart else {
+        return Err(error);
+    };
+    tokio::select! {
+        () = stop => Ok(()),
+        () = restart.wait(&error, &data_dir) => Err(restart.run()),
+    }
 }
 
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! The command line and the `main` function of the `segd` program.
 
 use crate::bucket::{BucketMetrics, ObjectError, Remote, fetch_backup};
-use crate::control::disk_restart::{self, DiskRestart};
+use crate::control::disk_restart::until_disk_works;
 use crate::control::registration::Exit;
 use crate::process::config::{BucketConfig, SegdConfig};
 use crate::server::Server;
 use anyhow::Context;
 use clap::Parser;
+use seamlog_service::disk_restart::{self, DiskRestart};
 use seamlog_service::metrics::Registry;
 use seamlog_service::settings::SettingsArgs;
 use seamlog_wire::bucket::{DatedName, Folder};
@@ -132,14 +133,14 @@ async fn serve(config: SegdConfig) -> anyhow::Result<()> {
     let started = Server::start(config).await;
     let mut server = match started.with_context(|| format!("{name} cannot start")) {
         Ok(server) => server,
-        Err(error) => return Err(start_later(error).await),
+        Err(error) => return Err(start_later(error, &data_dir).await),
     };
     let since = Instant::now();
     let disk_failure = server.disk_failure();
     let disk_returns = async {
         disk_failure.await;
         let restart = DiskRestart::after(since.elapsed());
-        restart.until_disk_works(data_dir).await;
+        until_disk_works(restart, data_dir).await;
         restart
     };
     seamlog_work::spawn(seamlog_service::ready::announce(server.ready_check()));
@@ -172,12 +173,10 @@ async fn serve(config: SegdConfig) -> anyhow::Result<()> {
 
 /// Repeats a start that the disk has failed, after a backoff. A supervisor might repeat it every
 /// two seconds. Returns any other `error` at once.
-async fn start_later(error: anyhow::Error) -> anyhow::Error {
+async fn start_later(error: anyhow::Error, data_dir: &Path) -> anyhow::Error {
     let Some(restart) = DiskRestart::after_failed_start(&error) else {
         return error;
     };
-    let backoff = restart.backoff();
-    tracing::error!(?backoff, "{error:#}; this node starts again after a wait");
-    tokio::time::sleep(backoff).await;
+    restart.wait(&error, data_dir).await;
     restart.run()
 }

@@ -3,6 +3,7 @@
 //! | modules | purpose |
 //! | --- | --- |
 //! | `start`, [`descriptors`] | the threads, signals and limits of a process |
+//! | [`disk_restart`] | restarts a process whose disk has failed, with a backoff |
 //! | [`settings`] | reads a settings file and `--set`, derives defaults, and lists all mistakes |
 //! | [`metrics`] | `/metrics`, `/healthz`, `/readyz` and `/status` |
 //! | [`audit`] | logs logins and refusals, and counts their repeats |
@@ -16,6 +17,7 @@ pub mod alloc;
 pub mod audit;
 pub mod cgroup;
 pub mod descriptors;
+pub mod disk_restart;
 pub mod memory_limit;
 pub mod metrics;
 pub mod ready;
@@ -23,4 +25,4 @@ pub mod settings;
 mod start;
 pub mod throttle;
 
-pub use start::{STOP_LIMIT, init, runtime, start_again, start_again_with};
+pub use start::{STOP_LIMIT, init, runtime, start_again};

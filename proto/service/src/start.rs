@@ -119,7 +119,7 @@ pub fn start_again() -> anyhow::Error {
 }
 
 /// Like [`start_again`], and sets these environment variables for the new run.
-pub fn start_again_with(variables: &[(&str, &str)]) -> anyhow::Error {
+pub(crate) fn start_again_with(variables: &[(&str, &str)]) -> anyhow::Error {
     if STOPPING.load(Ordering::SeqCst) {
         std::process::exit(0);
     }

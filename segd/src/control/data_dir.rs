@@ -5,13 +5,13 @@
 //! node therefore replaces the journal with an empty one ("gives it up") only if an operator or,
 //! for a corrupt one, metad's leader allows it.
 
-use crate::control::disk_restart;
 use crate::control::identity::{self, IdentityFile};
 use crate::process::config::SegdConfig;
 use crate::store::{Store, StoredReplicas, segment_of};
 use anyhow::{Context, bail, ensure};
 use rustix::fs::Access;
 use seamlog_journal::{Disk, OpenError, folder, open_dir, open_shared_dir};
+use seamlog_service::disk_restart;
 use seamlog_transport::TlsMaterial;
 use seamlog_transport::meta_client::MetaClient;
 use seamlog_wire::NodeId;

@@ -1,9 +1,9 @@
 //! Disk statistics for `/metrics` and `/status`. Both hold the store weakly, so a stopped node
 //! releases its directory.
 
-use crate::control::disk_restart;
 use crate::process::health::NodeHealth;
 use crate::store::Store;
+use seamlog_service::disk_restart;
 use seamlog_service::metrics::{Registry, raise_to};
 use serde_json::json;
 use std::sync::Arc;

@@ -60,6 +60,25 @@ async fn a_node_returns_by_itself_and_later_each_time() {
     assert_eq!(cluster.seam("consume t --from earliest"), written);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_returns_by_itself_and_later_each_time() {
+    let cluster = Cluster::up("--disks --metad 3 --segd 3 --router 1");
+    let log = || cluster.seam("dev logs metad-2 -n 100000");
+    let processes = cluster.footprint.processes();
+    let broken = cluster.lab.break_disk("metad-2", DiskFault::Fail);
+    broken.expect("a disk");
+    // The request makes each member write. Its outcome is unknown if metad-2 leads.
+    cluster.run("topic create t", "");
+    until("the failure", || log().contains("backoff=10s"));
+    until("a failed start", || log().contains("backoff=20s"));
+    assert_eq!(cluster.json("status")["healthy"], false);
+
+    cluster.lab.heal().expect("disks");
+    until("health", || cluster.json("status")["healthy"] == true);
+    assert_eq!(log().matches("starts again after a wait").count(), 2);
+    assert_eq!(cluster.footprint.processes(), processes);
+}
+
 #[test]
 fn no_reader_sees_the_bytes_of_a_failed_sync() {
     let flags = MemfdFlags::ALLOW_SEALING | MemfdFlags::CLOEXEC;
