@@ -98,6 +98,43 @@ check_access() {
     "$1" topic delete private --yes
 }
 
+# -- a disk that fails
+
+# fail_disk PID: fails each write to a file and each sync of a process with EIO, until `heal_disk`.
+# strace needs no mount, so the supervisor's files stay as we ship them.
+fail_disk() {
+    local calls=pwrite64,pwritev,pwritev2,fsync,fdatasync
+    # shellcheck disable=SC2016 # The inner shell expands these.
+    run setsid -f sh -c 'echo $$ >"$0" && exec "$@"' "$work/strace.pid" strace -qq -f -p "$1" \
+        -o "$work/strace.log" -e "trace=$calls" -e "inject=$calls:error=EIO"
+}
+
+heal_disk() { run kill "$(<"$work/strace.pid")"; }
+
+# finds_failed_disk SEAM NODE
+finds_failed_disk() { grep "the disk of $2 has failed" <<<"$("$1" status || true)"; }
+
+# disk_restarts_are PID COUNT: fails also if that process has ended.
+disk_restarts_are() {
+    run nsenter -t "$1" -n curl -fsS -m 5 --noproxy '*' http://127.0.0.1:7201/metrics |
+        grep -x "segd_disk_restarts $2"
+}
+
+# check_failed_disk SEAM NODE PID: checks that a node outlasts a failure of its disk under one
+# process id, so without its supervisor. SEAM is a function that runs `seam`. The probe must run.
+check_failed_disk() {
+    fail_disk "$3"
+    wait_for 60 finds_failed_disk "$1" "$2"
+    sleep 15 # The disk fails for longer than the node's first backoff.
+    probe_flows
+    wait_for 30 finds_failed_disk "$1" "$2"
+    disk_restarts_are "$3" 0
+    heal_disk
+    wait_for 120 disk_restarts_are "$3" 1
+    wait_for 180 "$1" status --check
+    probe_flows
+}
+
 # -- the stall probe
 
 # No busy machine explains a stall of this length.
