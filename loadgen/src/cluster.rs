@@ -13,6 +13,7 @@ use seamlog::unstable::{AlterTopic, TopicConfig};
 use seamlog::{Ack, Certainty, ErrorCode, Offset, ReadFrom, SendError};
 use seamlog::{GroupAdminError, ProducerBuilder};
 use seamlog_wire::units::parse_duration;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use std::{fmt::Display, ops::Range, sync::Arc};
 use tokio::sync::watch;
@@ -58,6 +59,9 @@ struct OwnTopic {
 #[derive(Clone)]
 pub struct ClusterTarget {
     pub client: seamlog::Client,
+    /// Further clients, which show a token or a password. See [`Self::next_client`].
+    pub logged_in: Vec<seamlog::Client>,
+    turns: Arc<AtomicUsize>,
     pub producer: ProducerArgs,
     /// Becomes true at Ctrl-C. A load that subscribes to it can end early, and still report.
     pub stop: watch::Sender<bool>,
@@ -71,11 +75,19 @@ impl ClusterTarget {
     pub fn new(client: seamlog::Client, producer: ProducerArgs) -> Self {
         ClusterTarget {
             client,
+            logged_in: Vec::new(),
+            turns: Arc::default(),
             producer,
             stop: watch::Sender::new(false),
             created: Arc::default(),
             groups: Arc::default(),
         }
+    }
+
+    /// Returns the client for a new producer or consumer. All clients take turns.
+    pub fn next_client(&self) -> &seamlog::Client {
+        let turn = self.turns.fetch_add(1, Ordering::Relaxed) % (self.logged_in.len() + 1);
+        self.logged_in.get(turn).unwrap_or(&self.client)
     }
 
     /// Returns the names of the topics that were created and not yet deleted, oldest first.
@@ -170,7 +182,7 @@ impl Target for ClusterTarget {
     ) -> Result<Self::Producer, TargetError> {
         let mut builder = self
             .producer
-            .configure(self.client.producer(topic).range(0));
+            .configure(self.next_client().producer(topic).range(0));
         if let Some(deadline) = deadline {
             builder = builder.deadline(deadline);
         }
@@ -183,7 +195,7 @@ impl Target for ClusterTarget {
         from: u64,
         follow: bool,
     ) -> Result<Self::Consumer, TargetError> {
-        let builder = self.client.consumer(topic).range(0).follow(follow);
+        let builder = self.next_client().consumer(topic).range(0).follow(follow);
         let consumer = builder.from(ReadFrom::Offset(Offset(from))).build().await;
         consumer.map_err(failed("opening a consumer of", topic))
     }

@@ -10,7 +10,7 @@ use crate::report::contract::{Environment, RunReport};
 use crate::report::{
     self, demo_screen, demo_verdict::DemoVerdict, ratio, roll_table, verify_table,
 };
-use crate::verify::{FaultTarget, faults::open_lab};
+use crate::verify::{FaultTarget, faults::open_lab, logins};
 use crate::{cluster::ClusterTarget, environment, html, old_flags, signals, target::TargetError};
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
@@ -181,7 +181,10 @@ async fn dispatch(cli: Cli) -> Result<u8> {
         }
         Cli::Verify(args) => {
             ensure_writable(&args.history)?;
-            let (cluster, machine) = Connection::open(&args.cluster).await?;
+            let (mut cluster, machine) = Connection::open(&args.cluster).await?;
+            if args.logins {
+                logins::prepare(&mut cluster.target).await?;
+            }
             let settings = args.settings();
             let faults = match &settings.faults[..] {
                 [] => None,
@@ -197,7 +200,10 @@ async fn dispatch(cli: Cli) -> Result<u8> {
             (args.cluster.no_fail, report)
         }
         Cli::Soak(args) => {
-            let (cluster, machine) = Connection::open(&args.verify.cluster).await?;
+            let (mut cluster, machine) = Connection::open(&args.verify.cluster).await?;
+            if args.verify.logins {
+                logins::prepare(&mut cluster.target).await?;
+            }
             let work = soak::run(&cluster.target, args, cluster.dir.as_deref(), machine);
             let report = cluster.run(work, |_| String::new()).await?;
             (args.verify.cluster.no_fail, report)

@@ -9,7 +9,7 @@ use crate::report::contract::{Environment, RunReport};
 use crate::report::{text::duration, verify_table};
 use crate::verify::faults::{FaultKind, open_lab};
 use crate::verify::{FaultTarget, VerifySettings, leaks::LeakDetector};
-use crate::verify::{bucket::BucketSizes, transactions};
+use crate::verify::{bucket::BucketSizes, groups, transactions};
 use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::SliceRandom};
 use seamlog_wire::units::{parse_duration, span};
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ Without --fault all kinds are used, which needs `seam dev up --netns --disks`. O
 clusters pass `--fault all,machines`. --rounds has no effect here.
 
 Examples:
-  loadgen soak --json soak.json --total 10m --fault all
+  loadgen soak --json soak.json --total 10m --groups --logins --fault all
   loadgen soak --json soak.json --total 60m --seed 7 --fault all,links,disks,machines
   loadgen soak --json soak.json --bucket --transactions --compact --fault all,machines,bucket";
 
@@ -100,6 +100,7 @@ pub async fn run(
     let mut acked = 0;
     let mut rolls = 0;
     let mut faults = BTreeMap::new();
+    let mut events = BTreeMap::new();
     let mut sizes = BucketSizes::default();
     let mut report = loop {
         round += 1;
@@ -150,6 +151,9 @@ pub async fn run(
         for row in &found.faults {
             *faults.entry(row.fault).or_insert(0) += 1;
         }
+        for (name, count) in report.claims.iter().flat_map(|claim| &claim.counts) {
+            *events.entry(name.clone()).or_insert(0) += count;
+        }
         let seconds = started.elapsed().as_secs();
         println!(
             "{:>4}:{:02}  round {round} {}: {} acked, {} rolls, longest silence {}; {}",
@@ -169,6 +173,10 @@ pub async fn run(
             let topic = transactions::topic_beside(&settings.topic);
             target.delete_topic(&topic).await;
         }
+        if args.verify.groups {
+            let topic = groups::name_beside(&settings.topic);
+            target.delete_topic(&topic).await;
+        }
     };
     report.claims.push(nothing_grows(&leaks));
     report.claims.extend(with_bucket.map(|_| sizes.claim()));
@@ -178,6 +186,10 @@ pub async fn run(
     if !faults.is_empty() {
         let counts = faults.iter().map(|(kind, count)| format!("{count} {kind}"));
         println!("  among them {}", Vec::from_iter(counts).join(", "));
+    }
+    if !events.is_empty() {
+        let counts = events.iter().map(|(name, count)| format!("{count} {name}"));
+        println!("  beside them {}", Vec::from_iter(counts).join(", "));
     }
     for (role, usage) in leaks.peaks() {
         println!("  a {role} used up to {usage}");

@@ -6,7 +6,7 @@ use crate::clock::micros;
 use crate::cluster::ClusterTarget;
 use crate::report::contract::{Environment, RunReport};
 use crate::verify::faults::{FaultKind, open_lab, parse_kinds};
-use crate::verify::{self, FaultTarget, VerifySettings, bucket, transactions};
+use crate::verify::{self, FaultTarget, VerifySettings, bucket, groups, logins, transactions};
 use futures::FutureExt;
 use loadgen_history::Requirements;
 use seam_lab::Lab;
@@ -38,7 +38,7 @@ A host is metad's leader, the primary and, if there are several routers, one of 
 Examples:
   loadgen verify --json verify.json
   loadgen verify --fault kill-primary --rounds 30
-  loadgen verify --fault all --pause 30s --transactions
+  loadgen verify --fault all --pause 30s --transactions --groups --logins
   loadgen verify --bucket --fault bucket,kill-primary --pause 10s
   loadgen verify --fault cut-primary,lose-packets,power-loss-all --pause 20s
   loadgen verify --rate 2000 --segment-bytes 1MiB --duration 120s --min-rolls 100";
@@ -120,6 +120,15 @@ pub struct VerifyArgs {
     /// Compact the topic of the transactions meanwhile.
     #[arg(long, requires = "transactions")]
     compact: bool,
+    /// Also run a consumer group whose members join and leave all the time. Check that they get
+    /// every record in order, and that no commit runs ahead of them.
+    #[arg(long)]
+    pub groups: bool,
+    /// Let a third of the clients log in with tokens that last 5 s, and a third with a password.
+    /// This replaces the `logins` and `[oidc]` of a local cluster's routers, and adds a user and
+    /// ACLs. All of that stays after the run.
+    #[arg(long)]
+    pub logins: bool,
     /// Move each segment to the bucket a second after its seal, and read it from there. The run
     /// fails unless it reads segments that no node has.
     #[arg(long)]
@@ -149,6 +158,12 @@ impl VerifyArgs {
         let mut work = verify::run(target, settings, faults, machine).boxed_local();
         if self.transactions {
             work = transactions::beside(target, settings, self.compact, work).boxed_local();
+        }
+        if self.groups {
+            work = groups::beside(target, settings, work).boxed_local();
+        }
+        if self.logins {
+            work = logins::beside(target, work).boxed_local();
         }
         match with_bucket {
             Some(lab) => bucket::beside(target, lab, settings, work).await,

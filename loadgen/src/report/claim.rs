@@ -3,6 +3,7 @@
 use crate::measure::{integrity::Integrity, lateness::LATE_SHARE_MAX};
 use crate::report::{contract::Environment, text};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// One statement about a run, with the judgement and its evidence.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -17,6 +18,9 @@ pub struct JudgedClaim {
     pub inconclusive: bool,
     /// The figures behind the judgement, for people.
     pub evidence: String,
+    /// How often the events happened without which the claim proves nothing. `soak` adds them up.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub counts: BTreeMap<String, u64>,
 }
 
 impl JudgedClaim {
@@ -28,7 +32,15 @@ impl JudgedClaim {
             holds,
             inconclusive: false,
             evidence,
+            counts: BTreeMap::new(),
         }
+    }
+
+    /// Adds the number of some `events` to the counts and to the evidence.
+    pub fn counting(mut self, events: &str, count: u64) -> Self {
+        self.evidence += &format!("; {count} {events}");
+        self.counts.insert(events.to_owned(), count);
+        self
     }
 
     /// Claims that the application saw no errors, given that it saw `errors`.

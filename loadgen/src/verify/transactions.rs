@@ -39,7 +39,7 @@ pub async fn beside(
     run: impl Future<Output = Result<RunReport, CommandError>>,
 ) -> Result<RunReport, CommandError> {
     let load = TransactionLoad {
-        client: target.client.clone(),
+        client: target.next_client().clone(),
         topic: topic_beside(&settings.topic),
         seed: settings.seed,
         pause: Duration::from_millis(20),

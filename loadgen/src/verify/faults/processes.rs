@@ -3,8 +3,7 @@
 
 use super::observe::{head, node_name};
 use super::{Attempt, FaultKind};
-use crate::verify::compare;
-use crate::verify::transactions;
+use crate::verify::{compare, groups, transactions};
 use anyhow::{Context, Result, ensure};
 use seam_lab::{Progress, Signal};
 use seamlog::unstable::{SegmentInfo, SegmentStatus, TopicInfo};
@@ -149,12 +148,16 @@ impl Attempt<'_> {
         compare::commit_in_group(client, &group, topic, GROUP_RECORDS).await?;
         let mut offsets = compare::group_offsets(client).await?;
         let mut topics = client.operator().list_topics().await?;
-        // Transactions go on meanwhile, and their own history checks them.
-        let busy = transactions::topic_beside(topic);
-        offsets.retain(|(_, topic, _), _| *topic != busy);
+        // Transactions and a group go on meanwhile, and their own histories check them.
+        let (busy, shared) = (
+            transactions::topic_beside(topic),
+            groups::name_beside(topic),
+        );
+        offsets.retain(|(_, topic, _), _| *topic != busy && *topic != shared);
         let is_steady = |it: &TopicInfo| {
             let is_rewritten = it.name == busy && it.config.is_compacted();
-            !is_rewritten && !transactions::is_log_of(&busy, &it.name)
+            let is_log_of = |topic| transactions::is_log_of(topic, &it.name);
+            !is_rewritten && !is_log_of(&busy) && !is_log_of(&shared)
         };
         topics.retain(is_steady);
         self.aim_at_head().await?;

@@ -51,6 +51,13 @@ fn transactions_stay_atomic_while_processes_die() {
 }
 
 #[test]
+fn a_changing_group_and_clients_that_log_in_miss_nothing_while_processes_die() {
+    let faults = "kill-primary,kill-router,kill-all,pause-host,rotate-certs";
+    let flags = "--groups --logins --rate 100 --pause 5s";
+    verify(&Cluster::up(""), faults, flags);
+}
+
+#[test]
 fn killed_replicas_of_the_head_lose_nothing() {
     let report = verify_rounds("kill-primary,kill-follower", 30);
     let next_ack = &report["recovery"]["next_ack"];
