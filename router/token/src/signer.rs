@@ -1,4 +1,4 @@
-//! Signs tokens as an identity provider does. Only tests use it.
+//! Signs tokens as an identity provider does, for tests and for `loadgen verify --logins`.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
