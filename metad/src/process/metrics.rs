@@ -37,6 +37,8 @@ seamlog_service::metric_struct! {
         pub segments_limit: Gauge,
         /// Estimated time until the segments reach their limit; +Inf unless they keep growing
         pub segments_seconds_left: FloatGauge,
+        /// The largest share of its quota of stored bytes that a principal uses; 0 on other members
+        pub storage_quota_ratio: FloatGauge,
         /// Open watch streams
         pub watchers: Gauge,
         /// Watch streams closed because the watcher fell too far behind

@@ -175,6 +175,15 @@ impl WireError {
         WireError::refused(ErrorCode::OutOfSequence, detail)
     }
 
+    /// Creates a primary's error for an append to a topic that is over a quota of stored bytes. The
+    /// text is part of the protocol too (ADR 130).
+    #[doc(hidden)]
+    pub fn over_storage_quota() -> Self {
+        let detail = "the topic's creator has used up its quota of stored bytes; delete records or \
+                      a topic, or ask an admin to raise it with `seam quota set`";
+        WireError::retry(ErrorCode::DiskFull, detail)
+    }
+
     /// Creates an error for a request that may have taken effect. It is retryable, because an
     /// idempotent producer cannot write a batch twice.
     #[doc(hidden)]

@@ -63,6 +63,10 @@ impl From<WireError> for Failure {
                 ResponseError::UnknownProducerId
             }
             ErrorCode::OutOfSequence => ResponseError::OutOfOrderSequenceNumber,
+            // Clients would retry a storage error for minutes, and then report only a timeout.
+            ErrorCode::DiskFull if cause == WireError::over_storage_quota() => {
+                ResponseError::PolicyViolation
+            }
             ErrorCode::DiskFull | ErrorCode::NoCopy { .. } => match cause.certainty {
                 Certainty::Definite => ResponseError::KafkaStorageError,
                 Certainty::Indeterminate => ResponseError::NotEnoughReplicasAfterAppend,
@@ -167,9 +171,13 @@ mod tests {
 
     #[test]
     fn each_cause_has_its_number() {
-        // Nodes of every release send this text.
+        // Nodes of every release send these texts.
         let unknown = "expected producer sequence 0; resend from there";
+        let quota = "the topic's creator has used up its quota of stored bytes; delete records or \
+                     a topic, or ask an admin to raise it with `seam quota set`";
         for (cause, number) in [
+            (WireError::retry(ErrorCode::DiskFull, quota), 44),
+            (WireError::unknown(ErrorCode::DiskFull, quota), 20),
             (WireError::retry(ErrorCode::OutOfSequence, unknown), 59),
             (WireError::reused_sequence(), 59),
             (hole(), 45),

@@ -55,6 +55,9 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
         set(&metrics.segments_limit, limit);
         let left_s = meta.ms_until_segments(limit).map(|ms| ms as f64 / 1e3);
         (metrics.segments_seconds_left).set(left_s.unwrap_or(f64::INFINITY));
+        let uses = guard.planner().storage().uses().values();
+        let ratios = uses.map(|it| it.bytes as f64 / it.limit.max(1) as f64);
+        metrics.storage_quota_ratio.set(ratios.fold(0.0, f64::max));
         set(&metrics.balance_credits, guard.planner().balance_credits());
         set(&metrics.rolls, counts.used);
         let values = [counts.made, counts.used, counts.reclaimed, counts.open];

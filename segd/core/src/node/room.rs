@@ -41,9 +41,7 @@ impl Context<'_> {
     pub fn disk_full_error(&self, spec: &SegmentSpec) -> Option<WireError> {
         let room = &self.metadata.room;
         if room.full_topics.contains(&spec.topic) {
-            let detail = "the topic's creator has used up its quota of stored bytes; delete \
-                          records or a topic, or ask an admin to raise it with `seam quota set`";
-            return Some(WireError::retry(ErrorCode::DiskFull, detail));
+            return Some(WireError::over_storage_quota());
         }
         let full = spec.replicas.iter().filter(|node| match **node == self.me {
             true => room.is_full,
