@@ -19,6 +19,10 @@ const TREND_MS: u64 = 15 * 60_000;
 /// The node forgets the leader's list of full disks after this many heartbeat intervals without an
 /// answer. Otherwise appends would wait for metad after space was freed.
 const LIST_HEARTBEATS: u32 = 25;
+/// A low disk is read so many times in each heartbeat interval. The node must refuse appends before
+/// the last byte goes, because it cannot close a segment without room, and the bucket takes no open
+/// one.
+const READINGS_WHILE_LOW: u32 = 10;
 /// How often the node counts its topics' bytes while its disk needs attention.
 const COUNT_EVERY: Duration = Duration::from_secs(5);
 
@@ -99,7 +103,11 @@ pub async fn watch(
             count_at = Instant::now() + COUNT_EVERY;
         }
         health.space.lock().report = report;
-        let _ = timeout(period, out_of_space.changed()).await;
+        let pause = match report.disk.level {
+            SpaceLevel::Low => period / READINGS_WHILE_LOW,
+            SpaceLevel::Ok | SpaceLevel::Full => period,
+        };
+        let _ = timeout(pause, out_of_space.changed()).await;
     }
 }
 
