@@ -20,6 +20,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
+/// A new leader does not know the heads' sizes until it has asked for them and counted them. So
+/// the list of topics over a quota of stored bytes only grows in this first part of a session.
+const RECOUNT_TIME: Duration = Duration::from_secs(5);
+
 /// Talks to metad for this process and passes the answers to the node loop.
 pub struct MetadLink {
     pub client: MetaClient,
@@ -72,6 +76,7 @@ impl MetadLink {
             self.bucket.iter().for_each(|it| it.drop_jobs());
             let mut sent = SentAt::now();
             let mut session = self.client.open_session(self.heartbeat(round_trip)).await?;
+            let recounted_at = Instant::now() + RECOUNT_TIME;
             let why = loop {
                 let (orders, expected_ms) = match session.answer().await {
                     Ok(answer) if !answer.known => {
@@ -83,7 +88,10 @@ impl MetadLink {
                         self.health.clock.set(&answer, session.round_trip());
                         let mut space = self.health.space.lock();
                         space.full_disks = Some((answer.full_disks, Instant::now()));
-                        space.full_topic_ids = answer.full_topic_ids;
+                        if Instant::now() >= recounted_at {
+                            space.full_topic_ids.clear();
+                        }
+                        space.full_topic_ids.extend(answer.full_topic_ids);
                         space.wants_head_sizes = answer.wants_head_sizes;
                         (answer.orders, answer.heartbeat_ms)
                     }

@@ -11,6 +11,7 @@ use seamlog_grpc::{FullDisk, HeartbeatResponse};
 use seamlog_service::ready::Readiness;
 use seamlog_wire::space::SpaceReport;
 use segd_core::node::Load;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -38,7 +39,7 @@ pub struct SpaceNews {
     /// The full disks in the leader's latest answer, and when that arrived.
     pub full_disks: Option<(Vec<FullDisk>, Instant)>,
     /// The topics over a quota in that answer. While metad is down, nothing frees their space.
-    pub full_topic_ids: Vec<u64>,
+    pub full_topic_ids: BTreeSet<u64>,
     pub wants_head_sizes: bool,
 }
 

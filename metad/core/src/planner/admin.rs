@@ -80,6 +80,9 @@ impl Planner {
                     return Err(WireError::from(&Refusal::TopicExists { name }));
                 }
                 self.check_ranges_quota(cx.meta, tenant.as_deref(), config.ranges)?;
+                if let Some(tenant) = tenant.as_deref().filter(|_| !is_internal(&name)) {
+                    self.storage.check_room_for_topic(cx.meta, tenant)?;
+                }
                 self.nodes.check_room_for_topic(cx, &config)?;
                 if is_internal(&name) && config.uploads() {
                     return Err(invalid(OWN_BUCKET));

@@ -3,11 +3,11 @@
 
 use super::Context;
 use super::rolls::roll_request;
-use crate::Command;
+use crate::{Command, Meta};
 use seamlog_wire::meta::RollReason;
 use seamlog_wire::policy::StorageUse;
 use seamlog_wire::topic::is_internal;
-use seamlog_wire::{NodeId, RangeId, SegmentId, Tick, TopicId};
+use seamlog_wire::{ErrorCode, NodeId, RangeId, SegmentId, Tick, TopicId, WireError};
 use std::collections::BTreeMap;
 
 /// Nodes report their heads this often, so counting more often would show little.
@@ -32,6 +32,32 @@ impl Storage {
     /// Returns the topics of the principals that have used up their quota.
     pub fn full_topics(&self) -> &[TopicId] {
         &self.full_topics
+    }
+
+    /// Fails if `owner` has used up its quota. Its new topic would take appends until the next
+    /// count. This counts anew, so that a topic can follow a deletion at once.
+    pub(super) fn check_room_for_topic(&self, meta: &Meta, owner: &str) -> Result<(), WireError> {
+        let Some(limit) = meta.policy().quota_of(owner).stored_bytes else {
+            return Ok(());
+        };
+        let topics = meta.live_topics().map(|(_, topic)| topic);
+        let own = topics.filter(|it| it.owner.as_deref() == Some(owner) && !is_internal(&it.name));
+        let ranges = own.flat_map(|it| &it.ranges);
+        let bytes = ranges.fold(0, |sum, id| self.bytes_of(meta, *id).saturating_add(sum));
+        if !(StorageUse { bytes, limit }).is_full() {
+            return Ok(());
+        }
+        let detail = format!(
+            "{owner} has used up its quota of stored bytes: delete records or a topic, or ask an \
+             admin to run `seam quota set '{owner}' --stored-bytes SIZE`"
+        );
+        Err(WireError::refused(ErrorCode::InvalidArgument, detail))
+    }
+
+    fn bytes_of(&self, meta: &Meta, range: RangeId) -> u64 {
+        let range = &meta.ranges[&range];
+        let head = range.head.and_then(|id| self.heads.get(&id));
+        range.sealed_bytes.saturating_add(*head.unwrap_or(&0))
     }
 
     /// Notes the `sizes` of those unsealed segments whose primary `node` is.
@@ -61,14 +87,13 @@ impl Storage {
             let Some((owner, limit)) = owner.zip(limit) else {
                 continue;
             };
-            let unused = StorageUse { bytes: 0, limit };
-            let used = self.uses.entry(owner.clone()).or_insert(unused);
-            for range in topic.ranges.iter().map(|id| &meta.ranges[id]) {
-                let head = range.head.and_then(|id| Some((id, *known.get(&id)?)));
-                self.heads.extend(head);
-                let bytes = range.sealed_bytes.saturating_add(head.map_or(0, |it| it.1));
-                used.bytes = used.bytes.saturating_add(bytes);
+            let mut bytes = self.uses.get(owner).map_or(0, |it| it.bytes);
+            for range in &topic.ranges {
+                let head = meta.ranges[range].head;
+                (self.heads).extend(head.and_then(|id| Some((id, *known.get(&id)?))));
+                bytes = bytes.saturating_add(self.bytes_of(meta, *range));
             }
+            self.uses.insert(owner.clone(), StorageUse { bytes, limit });
             limited.push((id, owner));
         }
         limited.retain(|(_, owner)| self.uses[*owner].is_full());

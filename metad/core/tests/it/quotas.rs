@@ -128,6 +128,10 @@ fn a_head_counts_once_against_the_stored_bytes_of_its_creator() {
     };
     assert_eq!(report(&mut rig, head.spec.replicas[1], 0), []);
     assert_eq!(report(&mut rig, head.spec.primary(), 0), [head.spec.topic]);
+    // Regression: each new topic took appends until the next count.
+    let escape = create(&mut rig, "User:a", "second", 1);
+    rig.settle();
+    assert!(is_over_quota(rig.answer(escape)));
 
     // The seal tells the true size, which is small, and the late report counts no more.
     rig.prepare_successor(1);
@@ -136,4 +140,7 @@ fn a_head_counts_once_against_the_stored_bytes_of_its_creator() {
     assert_eq!(report(&mut rig, head.spec.primary(), 1), []);
     let stored = rig.planner.storage().uses()["User:a"].bytes;
     assert_eq!(stored, SEGMENT_BYTES);
+    let second = create(&mut rig, "User:a", "second", 1);
+    rig.settle();
+    assert!(matches!(rig.answer(second), Answer::Topic(_)));
 }

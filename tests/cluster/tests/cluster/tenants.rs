@@ -136,6 +136,15 @@ async fn over_its_stored_bytes_a_tenant_can_do_all_but_append() {
         String::from_utf8_lossy(&append("late\n").stderr).contains("quota of stored bytes")
     });
     assert!(cluster.seam("quota usage").contains("refused"));
+    let escape = cluster.run(&shop("topic create shop-more"), "");
+    assert!(String::from_utf8_lossy(&escape.stderr).contains("quota of stored bytes"));
+    // Regression: a new leader lifted the refusal until it knew the head's size.
+    let producer = client.producer("shop").build().await.expect("it may write");
+    let waiting = producer.send(seamlog::Record::new("late")).await;
+    cluster.seam("dev restart metad");
+    let refusal = waiting.expect("taken").await.expect_err("there is no room");
+    assert!(refusal.to_string().contains("quota of stored bytes"));
+    assert!(!append("late\n").status.success());
     cluster.feed(&format!("{} produce till", file("till")), "other\n");
     let read = cluster.seam(&shop("consume shop --group shop --from earliest"));
     assert!(read.starts_with(&large));
