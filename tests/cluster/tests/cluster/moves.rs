@@ -45,11 +45,14 @@ async fn new_nodes_get_old_data_and_take_over_from_removed_and_dead_ones() {
     cluster.kill("segd-2");
     let is_replaced = |now: &ClusterHealth| {
         let node = &now.nodes[0];
-        node.name == "segd-2" && node.copies.held == 0 && node.replicas == 0
+        node.name == "segd-2" && node.copies.held == 0
     };
     cluster
         .await_health("the dead node to be replaced", is_replaced)
         .await;
+    // An unused candidate may still name the node. It has no records, and the removal releases it.
+    let has_left = async || !topic.head().await.replicas.contains(&2);
+    eventually("a head without the dead node", has_left).await;
     cluster.seam("nodes remove segd-2 --yes");
     assert_contains(&cluster.seam("nodes remove segd-2"), &["is removed"]);
     assert_spread(&topic).await;
