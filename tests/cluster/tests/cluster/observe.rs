@@ -117,12 +117,11 @@ fn the_page_names_exactly_the_metrics_that_exist(cluster: &Cluster) {
             for name in quoted(names) {
                 for prefix in &prefixes {
                     named.insert(format!("{prefix}{name}"));
-                    // The tests of bad input provoke and read these.
-                    served.extend(
-                        meaning
-                            .ends_with("Absent until the first.")
-                            .then(|| format!("{prefix}{name}")),
-                    );
+                    // The tests of bad input and of tokens provoke and read these.
+                    let conditions = ["Absent until the first.", "Only with `[oidc]`."];
+                    if conditions.iter().any(|it| meaning.ends_with(it)) {
+                        served.insert(format!("{prefix}{name}"));
+                    }
                 }
             }
         }
