@@ -43,7 +43,11 @@ func write(codec string, records []record) {
 		must(must(client.Broker(broker.ID())).Connected())
 	}
 	producer := must(sarama.NewSyncProducerFromClient(client))
-	check(producer.SendMessages(messages))
+	err := producer.SendMessages(messages)
+	if failures, ok := err.(sarama.ProducerErrors); ok {
+		err = failures[0]
+	}
+	check(err)
 	check(producer.Close())
 }
 
