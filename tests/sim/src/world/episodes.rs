@@ -26,7 +26,9 @@ pub async fn run() {
     for (index, faults) in plan.episodes.iter().enumerate() {
         let since = host::now_us();
         // The leader counts a replica that an earlier episode has cost only once its segment opens.
-        let is_ready = |world: &World| index == 0 || world.all_ranges_have_heads();
+        let is_ready = |world: &World| {
+            index == 0 || (world.oracle.health.had_all_heads && world.all_ranges_have_heads())
+        };
         while !world(|world| world.looks_healthy(since) && is_ready(world)) {
             if host::now_us() > since.max(plan.heal_at_us) + PATIENCE_US {
                 return world(|world| world.reached(Situation::EpisodeSkipped, true));
@@ -60,7 +62,7 @@ pub fn track(fault: impl Future<Output = ()>) -> impl Future<Output = ()> {
 }
 
 impl World {
-    fn all_ranges_have_heads(&self) -> bool {
+    pub(super) fn all_ranges_have_heads(&self) -> bool {
         let mut ranges = self.meta.topics().flat_map(|topic| topic.ranges);
         ranges.all(|id| self.meta.range(id).is_none_or(|range| range.head.is_some()))
     }

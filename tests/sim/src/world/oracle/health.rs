@@ -34,6 +34,8 @@ pub struct Health {
     pub filling_nodes: Vec<NodeId>,
     /// The time of that answer, if it was that the cluster is healthy and no node is filling.
     pub healthy_at: Option<u64>,
+    /// Whether every range had a head at the time of that answer.
+    pub had_all_heads: bool,
     /// When the log last committed a command or changed its leader.
     pub log_changed_at: u64,
     /// When each segment was sealed, or last changed if it is not sealed yet.
@@ -193,6 +195,7 @@ impl World {
         if is_news {
             trace!(self, "the leader says {said:?}");
         }
+        self.oracle.health.had_all_heads = self.all_ranges_have_heads();
         let health = &mut self.oracle.health;
         let is_healthy = said.state == HealthState::Healthy;
         let nodes = is_healthy.then(|| planner.node_copies(now, &self.meta));
