@@ -16,12 +16,32 @@ const FIRST_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(600);
 /// A failure after such a long run counts as the first.
 const STABLE_RUN: Duration = Duration::from_secs(3600);
-/// The device has failed, or Linux has made the file system read-only, or has found it corrupt.
-const DISK_ERRORS: [Errno; 3] = [Errno::IO, Errno::ROFS, Errno::UCLEAN];
+/// The device has failed, or Linux has made the file system read-only, or has found a corrupt
+/// structure or a wrong checksum in it.
+const DISK_ERRORS: [Errno; 4] = [Errno::IO, Errno::ROFS, Errno::UCLEAN, Errno::BADMSG];
 
 /// Returns how many restarts in a row have led to this run: 0 if somebody else has started it.
 pub fn count() -> u32 {
     std::env::var(COUNT).map_or(0, |text| text.parse().unwrap_or(0))
+}
+
+/// Like [`count`], but 0 once the process has had a stable run by its `uptime`.
+pub fn recent_count(uptime: Duration) -> u32 {
+    if uptime < STABLE_RUN { count() } else { 0 }
+}
+
+/// Waits while `data_dir` is an empty mount point, on which a start would begin blank.
+pub async fn until_mounted(data_dir: &Path) {
+    if is_blank(data_dir) {
+        tracing::warn!("the data folder is empty: mount its disk, or restart this process");
+        while is_blank(data_dir) {
+            sleep(PROBE_PERIOD).await;
+        }
+    }
+}
+
+fn is_blank(data_dir: &Path) -> bool {
+    matches!(data_dir.join("format").try_exists(), Ok(false))
 }
 
 /// Returns whether a failed disk has caused `error`. It searches the text, because openraft and a
@@ -41,7 +61,7 @@ pub struct DiskRestart {
 impl DiskRestart {
     /// Plans the restart of a process whose disk has failed after it ran for `uptime`.
     pub fn after(uptime: Duration) -> Self {
-        let earlier = if uptime < STABLE_RUN { count() } else { 0 };
+        let earlier = recent_count(uptime);
         DiskRestart { earlier }
     }
 
@@ -81,21 +101,17 @@ impl DiskRestart {
     }
 
     /// Logs `error`, which has ended the service, and waits for the backoff. If somebody unmounts
-    /// `data_dir` meanwhile, also waits for its return, because a start would begin blank.
+    /// `data_dir` meanwhile, also waits for its return.
     pub async fn wait(self, error: &anyhow::Error, data_dir: &Path) {
-        let is_blank = || matches!(data_dir.join("format").try_exists(), Ok(false));
-        let was_blank = is_blank();
+        let was_blank = is_blank(data_dir);
         let backoff = self.backoff();
         tracing::error!(
             ?backoff,
             "{error:#}; this process starts again after a wait"
         );
         sleep(backoff).await;
-        if !was_blank && is_blank() {
-            tracing::warn!("the data folder is empty: mount its disk, or restart this process");
-            while is_blank() {
-                sleep(PROBE_PERIOD).await;
-            }
+        if !was_blank {
+            until_mounted(data_dir).await;
         }
     }
 
@@ -154,7 +170,7 @@ mod tests {
     fn only_an_error_of_the_disk_makes_a_first_start_wait() {
         let failure = |code| anyhow::Error::new(io::Error::from(code)).context("cannot start");
         let waits = |code| DiskRestart::after_failed_start(&failure(code)).is_some();
-        assert!(waits(Errno::IO) && waits(Errno::ROFS));
+        assert!(waits(Errno::IO) && waits(Errno::ROFS) && waits(Errno::BADMSG));
         assert!(!waits(Errno::ACCESS) && !waits(Errno::NOSPC));
     }
 }

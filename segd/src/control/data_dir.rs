@@ -126,6 +126,10 @@ pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<Dat
             config.limits.journal_retry_ms.max(10),
         ))
         .await;
+        // No file is open now, so an operator can unmount the disk to check it.
+        if disk_restart::count() > 0 {
+            disk_restart::until_mounted(&config.data_dir).await;
+        }
     }
 }
 

@@ -39,7 +39,7 @@ seamlog_service::metric_struct! {
 pub fn register(registry: &Registry, store: &Arc<Store>) {
     let store = Arc::downgrade(store);
     let disk = DiskMetrics::new(registry);
-    disk.disk_restarts.set(disk_restart::count().into());
+    let started = tokio::time::Instant::now();
     registry.on_scrape(move || {
         let Some(store) = store.upgrade() else { return };
         let stats = store.journal().stats();
@@ -59,6 +59,8 @@ pub fn register(registry: &Registry, store: &Arc<Store>) {
         disk.segment_files_queued_bytes
             .set(gauge_value(store.unwritten_bytes() as u64));
         disk.trash_bytes.set(gauge_value(store.trash().bytes()));
+        disk.disk_restarts
+            .set(disk_restart::recent_count(started.elapsed()).into());
     });
 }
 

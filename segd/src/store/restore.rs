@@ -38,6 +38,8 @@ pub struct Restore {
     logs: BTreeMap<SegmentId, Arc<SegmentLog>>,
     /// Those of `logs` that are not closed and have entries in the journal.
     skipped: BTreeSet<SegmentId>,
+    /// The errors of the disk that kept files from being read.
+    read_errors: BTreeMap<SegmentId, ReadError>,
     /// Segments with a tombstone in the journal. Their files are deleted.
     reclaimed: BTreeSet<SegmentId>,
     /// The first journal entry that could not be decoded, and why.
@@ -52,23 +54,19 @@ pub struct Restore {
 /// renames of an interrupted installation. A corrupt file does not fail the call, but one of a
 /// later release does.
 pub fn read_files(folder: &Arc<Folder>) -> anyhow::Result<Restore> {
-    let mut restored = Restore {
-        folder: Arc::clone(folder),
-        segments: BTreeMap::new(),
-        logs: BTreeMap::new(),
-        skipped: BTreeSet::new(),
-        reclaimed: BTreeSet::new(),
-        unreadable: None,
-        opened_below: SegmentId(0),
-        parts: Parts::new(),
-    };
+    let mut restored = Restore::new(folder);
     let names = folder
         .disk
         .list()
         .context("cannot list the segment files")?;
     for segment in names.iter().filter_map(|name| segment_of(name)) {
         match restored.read_file(segment) {
-            Err(error) if error.is_corruption() => restored.set_corrupt(segment, &error),
+            Err(error) if error.is_corruption() => {
+                restored.set_corrupt(segment, &error);
+                if let ReadError::Io { .. } = error {
+                    restored.read_errors.insert(segment, error);
+                }
+            }
             other => other.with_context(|| folder.path(FileKind::Log, segment))?,
         }
     }
@@ -101,6 +99,20 @@ pub fn read_files(folder: &Arc<Folder>) -> anyhow::Result<Restore> {
 }
 
 impl Restore {
+    fn new(folder: &Arc<Folder>) -> Restore {
+        Restore {
+            folder: Arc::clone(folder),
+            segments: BTreeMap::new(),
+            logs: BTreeMap::new(),
+            skipped: BTreeSet::new(),
+            read_errors: BTreeMap::new(),
+            reclaimed: BTreeSet::new(),
+            unreadable: None,
+            opened_below: SegmentId(0),
+            parts: Parts::new(),
+        }
+    }
+
     fn read_file(&mut self, segment: SegmentId) -> Result<(), ReadError> {
         let file = self
             .folder
@@ -203,8 +215,16 @@ impl Restore {
     }
 
     /// Fails if any journal entry could not be decoded. Skipping it could make a replica report too
-    /// short an end to a recovery.
+    /// short an end to a recovery. Also fails if the replay has skipped the entries of a file that
+    /// can be read by now, because the journal may have the only copy of their records.
     pub fn check(&self) -> anyhow::Result<()> {
+        for (&segment, error) in &self.read_errors {
+            let is_readable = || Restore::new(&self.folder).read_file(segment).is_ok();
+            anyhow::ensure!(
+                !(self.skipped.contains(&segment) && is_readable()),
+                "the disk failed for a moment ({error}), so this node must start again"
+            );
+        }
         let Some((lsn, why)) = &self.unreadable else {
             return Ok(());
         };
@@ -305,6 +325,23 @@ mod tests {
         disk.kill();
         let written = disk.contents("3.log").expect("a file");
         (disk, dir, written)
+    }
+
+    #[test]
+    fn a_passing_read_error_fails_the_start_and_a_lasting_one_costs_the_copy() {
+        let home = tempfile::tempdir().expect("a folder");
+        let (segments, file) = (home.path().join("segments"), home.path().join("file"));
+        let folder = Folder::open(segments.clone(), 0).expect("a folder");
+        std::os::unix::fs::symlink(&file, segments.join("3.log")).expect("a link");
+        let mut restored = read_files(&folder).expect("only a file is unreadable");
+        let envelope = &entry::encode(SEGMENT, &Write::Promise(Epoch(1)))[0];
+        let position = entry::encode_position(0);
+        let entry = [&envelope.header[..], &envelope.body, &position].concat();
+        restored.replay(Lsn(1), entry.into());
+        restored.check().expect("the error lasts");
+
+        std::fs::write(file, "").expect("a file");
+        restored.check().expect_err("the error has passed");
     }
 
     #[test]

@@ -220,6 +220,24 @@ fn a_stop_leaves_the_trash_to_the_next_start() {
 }
 
 #[test]
+fn the_file_that_fails_the_node_counts_as_corrupt_only_until_the_restart() {
+    let disks = [1, 2, 3].map(SimDisk::new);
+    let (store, _) = open(&disks);
+    (1..=4).for_each(|id| append(&store, id, 0, 100));
+    until(|| store.unwritten_bytes() == 0);
+    for id in 1..=4 {
+        disks[2].fault_after(0, seamlog_journal::sim::Fault::Eio);
+        append(&store, id, 1, 10_000);
+        until(|| store.log(SegmentId(id)).unwrap().state.lock().corrupt);
+    }
+    until(|| store.journal.failed().is_some());
+    store.shutdown(&BTreeSet::new());
+    disks.iter().for_each(SimDisk::power_cut);
+    let ends = Vec::from_iter(open(&disks).1.iter().map(|it| it.state.durable_end.0));
+    assert_eq!(ends, [2; 4]);
+}
+
+#[test]
 fn a_failed_write_costs_one_copy_and_the_journal_keeps_its_records_while_it_can() {
     for (later_records, is_kept) in [(1, true), (100, false)] {
         let disks = [1, 2, 3].map(SimDisk::new);

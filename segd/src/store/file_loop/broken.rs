@@ -20,6 +20,8 @@ pub type BrokenFiles = BTreeMap<SegmentId, Option<Lsn>>;
 impl FileLoop {
     /// Stops writing the file after `action` has failed with `error`, and tells the core.
     pub(super) fn give_up(&mut self, log: &SegmentLog, action: &str, error: &io::Error) {
+        // A reader that misses the lost bytes must not mark the file for good.
+        log.state.lock().corrupt = true;
         if self.broken.len() >= MAX_BROKEN {
             return self.fail(action, self.path(log.id), error);
         }
@@ -27,7 +29,6 @@ impl FileLoop {
         log.drop_file();
         self.broken
             .insert(log.id, Some(Lsn(self.checkpoint.journal_from)));
-        log.state.lock().corrupt = true;
         self.folder
             .log_corruption(log.id, &format!("could not {action} it: {error}"));
         self.folder.notify(log.id);
