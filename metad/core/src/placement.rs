@@ -291,9 +291,9 @@ fn pools<'a>(
     (usable, spare)
 }
 
-/// Returns whether a disk is known to lack room for two segments of a topic.
-pub(crate) fn is_tight(free_bytes: Option<u64>, config: &TopicConfig) -> bool {
-    free_bytes.is_some_and(|free| free < config.segment_bytes.saturating_mul(2))
+/// Returns whether a disk is known to lack room for two segments of this size.
+pub(crate) fn is_tight(free_bytes: Option<u64>, segment_bytes: u64) -> bool {
+    free_bytes.is_some_and(|free| free < segment_bytes.saturating_mul(2))
 }
 
 /// Counts the `chosen` nodes that share a zone with `node`, and those that share its host.
@@ -323,7 +323,7 @@ pub fn drawbacks(node: &NodeLoad, request: &PlacementRequest<'_>) -> impl Ord + 
         request.suspects.contains(&node.id),
         request.avoid.binary_search(&node.id).is_ok(),
         node.space,
-        is_tight(node.free_bytes, request.config),
+        is_tight(node.free_bytes, request.config.segment_bytes),
         node.fitness,
     )
 }

@@ -197,8 +197,8 @@ impl<'a> Chooser<'a> {
             let on = |nodes: &[NodeId]| nodes.iter().position(|it| it == id).map_or(0, shares);
             let before = on(from);
             let after = on(to);
-            let may_take =
-                self.takers.contains(id) && self.nodes.has_room_for(self.cx, *id, config);
+            let may_take = self.takers.contains(id)
+                && self.nodes.has_room_for(self.cx, *id, config.segment_bytes);
             let Some(node) = find(&self.loads, *id).filter(|_| after <= before || may_take) else {
                 return false;
             };

@@ -172,6 +172,12 @@ impl Bucket {
         is_superseded(cx) || self.explain_refusal(cx, copies).is_some()
     }
 
+    /// Returns whether the audits of the segment's object keep failing.
+    pub fn is_refused(&self, id: SegmentId) -> bool {
+        let audit = self.audits.get(&id);
+        audit.is_some_and(|it| it.failures.count >= OVERDUE_FAILURES)
+    }
+
     /// Iterates over the objects that a store keeps refusing while it serves others, with why.
     fn refused_objects(&self, cx: Context<'_>) -> impl Iterator<Item = (SegmentId, &str)> {
         let works = self
@@ -179,8 +185,8 @@ impl Bucket {
             .values()
             .any(|it| it.reaches_bucket() && !it.fails());
         let audits = self.audits.iter();
-        let failing = audits.filter(move |(id, it)| {
-            works && it.failures.count >= OVERDUE_FAILURES && cx.meta.sealed(**id).is_some()
+        let failing = audits.filter(move |(id, _)| {
+            works && self.is_refused(**id) && cx.meta.sealed(**id).is_some()
         });
         failing.map(|(id, it)| (*id, it.failures.why.as_str()))
     }

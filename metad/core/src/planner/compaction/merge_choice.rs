@@ -4,7 +4,7 @@
 //! span at most a tenth of that record's age (invariant C4). Whatever retention an operator sets,
 //! now or later, it then deletes the segment at once, or no record is over a tenth late.
 
-use crate::planner::Context;
+use crate::planner::{Bucket, Context};
 use crate::state::records::SegmentRecord;
 use seamlog_wire::SegmentId;
 use seamlog_wire::traps::{self, Trap};
@@ -20,8 +20,13 @@ const SMALLEST_SHARE: u64 = 1024;
 /// Returns the most segments after `before` that are worth a merge, if any are.
 ///
 /// They are if the output is `bucket.merge_factor` times as large as the largest of them. That
-/// bounds how often a byte is copied.
-pub(super) fn inputs_after(cx: Context<'_>, before: &SegmentRecord) -> Option<Vec<SegmentId>> {
+/// bounds how often a byte is copied. They end before an object that the store refuses, which would
+/// fail each attempt and hold up the later merges.
+pub(super) fn inputs_after(
+    cx: Context<'_>,
+    bucket: &Bucket,
+    before: &SegmentRecord,
+) -> Option<Vec<SegmentId>> {
     let max_bytes = cx.meta.config_of(before).segment_bytes;
     let factor = cx.timing.bucket.merge_factor;
     // A trim or an erasure is about to remove records there.
@@ -33,6 +38,7 @@ pub(super) fn inputs_after(cx: Context<'_>, before: &SegmentRecord) -> Option<Ve
     let mut has_records = false;
     let mut worthwhile = 0;
     let later = cx.meta.mergeable_after(before);
+    let later = later.take_while(|(id, _)| !bucket.is_refused(*id));
     for (id, segment) in later.take(MAX_MERGE_INPUTS as usize) {
         bytes += segment.bytes;
         if bytes > max_bytes {

@@ -6,7 +6,7 @@
 use super::erasure::due_erasure;
 use super::merge_choice::inputs_after;
 use super::turns::Turns;
-use crate::planner::Context;
+use crate::planner::{Bucket, Context};
 use seamlog_wire::{RangeId, SegmentId, Tick};
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub(super) struct Merges {
 
 impl Merges {
     /// Continues the walk, or begins one for each of metad's backups in the bucket.
-    pub fn tick(&mut self, cx: Context<'_>) {
+    pub fn tick(&mut self, cx: Context<'_>, bucket: &Bucket) {
         if self.walk.is_none() && cx.now >= self.next_walk && cx.meta.bucket.is_used {
             self.walk = Some((RangeId(0), None));
             self.next_walk = cx.now.after_ms(cx.timing.bucket.backup_ms);
@@ -35,16 +35,18 @@ impl Merges {
         while let Some((from, at)) = self.walk.filter(|_| visits > 0) {
             visits -= 1;
             let range = cx.meta.ranges.range(from..).next().map(|(id, _)| *id);
-            self.walk = range.map(|range| match self.search(cx, range, at, &mut visits) {
-                Some(at) => (range, Some(at)),
-                None => (RangeId(range.0 + 1), None),
-            });
+            self.walk = range.map(
+                |range| match self.search(cx, bucket, range, at, &mut visits) {
+                    Some(at) => (range, Some(at)),
+                    None => (RangeId(range.0 + 1), None),
+                },
+            );
         }
     }
 
     /// Searches a range whose merge has just ended, so that a backlog need not wait for the walk.
-    pub fn search_again(&mut self, cx: Context<'_>, range: RangeId) {
-        self.search(cx, range, None, &mut { MAX_VISITS });
+    pub fn search_again(&mut self, cx: Context<'_>, bucket: &Bucket, range: RangeId) {
+        self.search(cx, bucket, range, None, &mut { MAX_VISITS });
     }
 
     /// Queues the range for its first merge from the segment `from` on. Returns the segment at
@@ -52,6 +54,7 @@ impl Merges {
     fn search(
         &mut self,
         cx: Context<'_>,
+        bucket: &Bucket,
         range: RangeId,
         from: Option<SegmentId>,
         visits: &mut usize,
@@ -64,7 +67,7 @@ impl Merges {
         while *visits > 0 {
             *visits -= 1;
             let before = cx.meta.sealed(id).filter(|it| it.object.is_some())?;
-            if inputs_after(cx, before).is_some() {
+            if inputs_after(cx, bucket, before).is_some() {
                 self.befores.insert(range, id);
                 let owner = cx.meta.owner_of(before.topic);
                 self.turns.add(cx.now, range, owner);
@@ -76,9 +79,14 @@ impl Merges {
     }
 
     /// Returns the segment before the inputs of a queued range, and these, if they are still due.
-    pub fn due(&self, cx: Context<'_>, range: RangeId) -> Option<(SegmentId, Vec<SegmentId>)> {
+    pub fn due(
+        &self,
+        cx: Context<'_>,
+        bucket: &Bucket,
+        range: RangeId,
+    ) -> Option<(SegmentId, Vec<SegmentId>)> {
         let before = *self.befores.get(&range).filter(|_| may_merge(cx, range))?;
-        Some((before, inputs_after(cx, cx.meta.sealed(before)?)?))
+        Some((before, inputs_after(cx, bucket, cx.meta.sealed(before)?)?))
     }
 
     /// Ends the turn of `range`. With a reason it waits for another.

@@ -147,7 +147,7 @@ impl Compaction {
             self.finish_compaction(cx, nodes, copies, bucket, out, *range);
         }
         self.delete_inputs(cx, out);
-        self.merges.tick(cx);
+        self.merges.tick(cx, bucket);
         self.start_compactions(cx, nodes, copies, bucket, out);
     }
 
@@ -167,7 +167,7 @@ impl Compaction {
             range,
         } = command
         {
-            self.merges.search_again(cx, *range);
+            self.merges.search_again(cx, bucket, *range);
             self.start_compactions(cx, nodes, copies, bucket, out);
         }
     }

@@ -7,7 +7,6 @@ use super::replaced::has_room;
 use crate::planner::outbox::Subject;
 use crate::planner::{Bucket, Context, Copies, Nodes, Outbox};
 use crate::{Command, CompactionPlan, CompactionStep};
-use seamlog_wire::space::SpaceLevel;
 use seamlog_wire::units::count;
 use seamlog_wire::{NodeId, RangeId, SegmentId};
 use std::collections::BTreeSet;
@@ -92,7 +91,7 @@ impl Compaction {
         out: &Outbox,
         range: RangeId,
     ) -> Result<Option<CompactionPlan>, Obstacle> {
-        let due = self.merges.due(cx, range);
+        let due = self.merges.due(cx, bucket, range);
         let Some((before, inputs)) = due.filter(|_| !out.is_proposed(&Subject::Compact(range)))
         else {
             return Ok(None);
@@ -106,8 +105,8 @@ impl Compaction {
         }
         check_inputs(cx, copies, bucket, &inputs)?;
         // A merge frees no disk, and its output needs one for a while.
-        let is_fit =
-            |node| nodes.space_level(cx, node) == SpaceLevel::Ok && bucket.is_reached_by(node);
+        let bytes = inputs.iter().map(|id| cx.meta.record(*id).bytes).sum();
+        let is_fit = |node| nodes.has_room_for(cx, node, bytes) && bucket.is_reached_by(node);
         let compactors = self.choose_compactors(cx, nodes, copies, out, &inputs, is_fit)?;
         Ok(Some(CompactionPlan {
             merges_after: Some(before),

@@ -73,7 +73,7 @@ impl Copies {
         let used = self.layout(&head.replicas);
         let mut others = Vec::from_iter(self.spreading_nodes(&used, head.replicas.len()));
         others.retain(is_fit);
-        let has_room = |id: &NodeId| nodes.has_room_for(cx, *id, config);
+        let has_room = |id: &NodeId| nodes.has_room_for(cx, *id, config.segment_bytes);
         // A successor avoids a replica that lacks room, and may lose that zone as it gains another.
         let gains = || head.replicas.iter().all(has_room) || could_spread(cx, nodes, self, out, id);
         if others.is_empty() || !head.replicas.iter().all(is_fit) {

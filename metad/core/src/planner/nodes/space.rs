@@ -17,11 +17,11 @@ impl Nodes {
         beat.map_or(SpaceLevel::Ok, |beat| beat.space.disk.level)
     }
 
-    /// Returns whether the node has so much free space that placement does not avoid it for this
-    /// topic.
-    pub fn has_room_for(&self, cx: Context<'_>, id: NodeId, config: &TopicConfig) -> bool {
+    /// Returns whether the node has so much free space that placement does not avoid it for
+    /// segments of this size.
+    pub fn has_room_for(&self, cx: Context<'_>, id: NodeId, segment_bytes: u64) -> bool {
         let free_bytes = self.health(cx, id).heartbeat.map(|beat| beat.free_bytes);
-        self.space_level(cx, id) == SpaceLevel::Ok && !is_tight(free_bytes, config)
+        self.space_level(cx, id) == SpaceLevel::Ok && !is_tight(free_bytes, segment_bytes)
     }
 
     /// Returns the largest topics that the node has reported, with their names.

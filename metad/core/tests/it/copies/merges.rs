@@ -175,6 +175,36 @@ fn a_merge_takes_no_bad_object_and_no_low_disk() {
 }
 
 #[test]
+fn a_merge_waits_for_disks_with_room_for_its_output() {
+    let mut fleet = small_segments();
+    let free_bytes = [1, 2].map(|node| (node, 8 * SEGMENT_BYTES));
+    fleet.rig.free_bytes.extend(free_bytes);
+    fleet.until(DUE_MS, |it| {
+        said(it).contains("3 nodes in service with room")
+    });
+    fleet.rig.free_bytes.clear();
+    fleet.until(DUE_MS, |it| merged(it).is_some());
+}
+
+#[test]
+fn the_segments_behind_a_refused_object_merge_without_it() {
+    let mut fleet = Fleet::with_bucket();
+    fleet.write(6);
+    fleet.set_bucket(BucketMode::On, 0);
+    let refused = SegmentId(3);
+    let failure = CompactorState::Failed("an input is archived".to_owned());
+    set_compactors(&mut fleet, Some(failure));
+    fleet.until(2 * DUE_MS, |it| said(it).ends_with("archived"));
+    fleet.fake().archived.push(refused);
+    fleet.fake().suspects.push(refused);
+    fleet.until(60_000, |it| it.wait("objects-refused").contains("archived"));
+    fleet.until(10_000, |it| !it.rig.meta.is_merging(RANGE));
+    set_compactors(&mut fleet, None);
+    fleet.until(2 * DUE_MS, |it| merged(it).is_some());
+    assert_eq!(chain(&fleet)[2..4], [refused, merged(&fleet).unwrap()]);
+}
+
+#[test]
 fn merges_that_keep_failing_become_a_finding() {
     let mut fleet = small_segments();
     let failure = CompactorState::Failed("its disk is slow".to_owned());
