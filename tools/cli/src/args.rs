@@ -50,7 +50,7 @@ pub enum CliCommand {
     /// Add, remove or list the ACLs that say who may do what.
     #[command(subcommand)]
     Acl(access::AclCommand),
-    /// Manage the users as which Kafka clients log in with a password.
+    /// Manage the users who log in with a password.
     #[command(subcommand)]
     User(access::UserCommand),
     /// Move a topic's write head to a new segment now, or explain how it moved.

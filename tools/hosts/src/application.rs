@@ -94,7 +94,8 @@ impl Application<'_> {
     pub fn with_password(&self, password: &str) -> Result<Credentials> {
         require(
             !self.brokers.is_empty(),
-            "only Kafka clients use a password, and no router serves them; see `seam routers`",
+            "--password writes files for Kafka clients, and no router serves them; for the SDK, \
+             use `seam user create`",
         )?;
         self.require_new_folder()?;
         let name = self.name;

@@ -98,9 +98,9 @@ pub struct Init {
     /// at /var/lib/seamlog/segd/journal, /var/lib/seamlog/segd@2/journal and so on.
     #[arg(long)]
     journal_volume: bool,
-    /// Let the routers serve Kafka clients on TCP port 9092. `sasl` takes a password or a
-    /// certificate, and `mtls` only a certificate. With `none`, all clients act as User:ANONYMOUS,
-    /// which has no ACLs at first.
+    /// Let the routers serve Kafka clients on TCP port 9092. `sasl` takes all logins, and `mtls`
+    /// only a certificate. With `none`, all clients act as User:ANONYMOUS, which has no ACLs at
+    /// first.
     #[arg(long, value_name = "AUTH", value_parser = ["sasl", "mtls", "none"])]
     kafka: Option<String>,
     /// The nodes' bucket: s3://NAME, gs://NAME, az://CONTAINER, or file:///FOLDER for a folder that

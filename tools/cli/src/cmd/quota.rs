@@ -28,7 +28,8 @@ Examples:
   seam quota set User:CN=billing --producer-byte-rate 10MiB --consumer-byte-rate 30MiB
   seam quota set 'User:*' --ranges 200 --stored-bytes 100GiB")]
     Set {
-        /// User:CN=NAME for a certificate, User:NAME for a password, or User:* for the default.
+        /// User:CN=NAME for a certificate, User:NAME for a password, User:oidc:NAME for a token, or
+        /// User:* for the default.
         principal: String,
         #[command(flatten)]
         limits: Limits,

@@ -98,13 +98,13 @@ pub fn describe(topic: &TopicInfo, ends: &BTreeMap<u32, Offsets>, out: &mut Out)
         if let Some(merge) = &range.merge {
             out.line(format!("  {merge}"))?;
         }
-        let counted = range.compaction.as_ref().map_or("RECORDS", |_| "OFFSETS");
+        // Markers of transactions, compaction and gaps leave fewer records than offsets.
         let headings = [
             "  SEGMENT",
             "STATE",
             "START",
             "END",
-            counted,
+            "OFFSETS",
             "BYTES",
             "NODES, PRIMARY FIRST WHILE OPEN",
         ];

@@ -40,7 +40,7 @@ pub struct Issue {
     /// Allow it to write transactions under this transactional id or prefix.
     #[arg(long, value_name = "ID")]
     transactional_id: Vec<String>,
-    /// Create a user in place of a certificate. Only Kafka clients can log in as one.
+    /// Create a user in place of a certificate. The folder then has files only for Kafka clients.
     #[arg(long)]
     password: bool,
     /// The folder to write [default: the name].

@@ -22,7 +22,7 @@ count your node as absent, until it has restarted, you run `seam nodes release`,
 Before a yes to a wipe, the other nodes read their copies. That can take as long as a repair.
 
 Examples:
-  seam nodes check segd-3 --for stop && systemctl restart segd
+  seam nodes check segd-3 --for stop && systemctl restart seamlog-segd
   seam nodes check segd-3 --for wipe --reserve --wait 2h
   seam nodes check --host m2 --for stop
   seam nodes check --zone rack-2 --for stop")]
