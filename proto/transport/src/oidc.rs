@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
+use tokio::sync::Semaphore;
 
 /// The time for one call.
 pub const CALL_LIMIT: Duration = Duration::from_secs(5);
@@ -24,6 +25,9 @@ pub const CALL_LIMIT: Duration = Duration::from_secs(5);
 pub const MAX_ANSWER_BYTES: usize = 256 << 10;
 /// An error quotes this many characters of what the provider has sent.
 const MAX_QUOTED: usize = 200;
+/// One thread at a time reads the CAs. A read outlasts a cancelled call, so strangers who begin
+/// logins and leave could otherwise fill the blocking pool.
+static READING_CAS: Semaphore = Semaphore::const_new(1);
 
 /// Why a call to the provider has failed. No text holds a token or a secret.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -175,9 +179,15 @@ impl Provider {
     ) -> BoxFuture<'a, Result<Response<Bytes>, ProviderError>> {
         let exchange = async move {
             let uri = check_url(url)?;
-            let provider = self.clone();
             let tls = match uri.scheme_str() {
-                Some("https") => Some(seamlog_work::blocking(move || provider.tls()).await??),
+                Some("https") => {
+                    let (provider, turn) = (self.clone(), READING_CAS.acquire().await?);
+                    let read = seamlog_work::blocking(move || {
+                        let _turn = turn;
+                        provider.tls()
+                    });
+                    Some(read.await??)
+                }
                 _ => None,
             };
             let stream = web::dial(&uri, tls).await.map_err(with_remedy)?;

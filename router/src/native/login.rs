@@ -119,9 +119,15 @@ impl Logins {
         secret: Bytes,
     ) -> Result<FromRouter, WireError> {
         let peer = connection.remote_address();
-        let verified = self
-            .verify(user, &secret, &self.slots.enter(peer.ip()).queue)
-            .await;
+        // The check has a copy of the secret, and may wait for its turn or for a key.
+        let _held = session.keep_open(2 * secret.len())?;
+        let slot = self.slots.enter(peer.ip());
+        let verified = tokio::select! {
+            biased;
+            _ = connection.closed() => Err(LoginFailure::Unavailable("the connection has ended")),
+            verified = self.verify(user, &secret, &slot.queue) => verified,
+        };
+        drop(slot);
         match verified.and_then(|it| self.service.renew_login(session, it)) {
             Ok(()) => Ok(logged_in(session)),
             Err(LoginFailure::Unavailable(why)) => {

@@ -4,8 +4,10 @@ use crate::client::{TestStream, batch};
 use crate::provider::Provider;
 use crate::world::{TIMEOUT, World, tls};
 use futures::FutureExt;
+use futures::future::join_all;
 use quinn::{Connection, ConnectionError, VarInt};
 use router::LoginMethod;
+use router_token::signer::Signer;
 use seamlog_transport::quic::{self, ConnectError, QuicConfig, code};
 use seamlog_transport::stream::{FrameReader, FrameWriter};
 use seamlog_transport::{Role, TlsMaterial, TlsPaths};
@@ -237,6 +239,24 @@ async fn no_connection_becomes_another_principal() {
     let change = PolicyChange::RemoveUser("bob".to_owned());
     world.publish(MetaItem::Policy(change)).await;
     expect_close(&connection, code::SHUTDOWN).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn renewals_that_wait_for_a_key_stay_within_the_share_of_their_principal() {
+    let provider = Provider::start().await;
+    let world = provider.world(|it| it.limits.memory_bytes = 64 << 20).await;
+    world.await_metric("oidc_keys", 1).await;
+    let connection = log_in(&world, None, &provider.token("ann")).await;
+    provider.state().trouble = Some(String::new());
+    let mut claims = provider.claims("ann", 60_000);
+    claims["padding"] = "x".repeat(22 << 10).into();
+    let token = Signer::new("unknown").sign(&claims);
+    let renewals = (0..400).map(|_| ask(&connection, ToRouter::Login { user: None }, &token));
+    let is_overloaded = |answer: &Option<FromRouter>| match answer {
+        Some(FromRouter::Error { error }) => error.code == ErrorCode::Overloaded,
+        _ => false,
+    };
+    assert!(join_all(renewals).await.iter().any(is_overloaded));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -89,6 +89,11 @@ def test_a_password_logs_in_at_a_router_and_makes_no_admin(start):
     assert cluster.seam("consume own --group own --count 1 --config", user) == "hello\n"
     for deed in ["access warn --yes", "nodes drain segd-1"]:
         assert "through a router" in refusal("--config", user, *deed.split())
+    password = Path("password").read_text().strip()
+    refusal("--config", client_file("swapped", login={"user": password, "password": name}),
+            "topic", "list")
+    logs = cluster.seam("dev logs all -n 1000")
+    assert "the password is wrong" in logs and password not in logs
     cluster.seam(f"user reset {name}")
     assert "the password is wrong" in refusal("--config", user, "topic", "list")
 

@@ -12,7 +12,7 @@ use seamlog_transport::clock::unix_ms;
 use seamlog_transport::handshake_slots::Queue;
 use seamlog_transport::scram;
 use seamlog_wire::access::Principal;
-use seamlog_wire::policy::{ScramHash, User, Verifier, check_user_name};
+use seamlog_wire::policy::{ScramHash, User, Verifier};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -136,7 +136,8 @@ impl Service {
     /// Audits a failed login of a client that claims to be the user `name`, and lets it wait.
     pub async fn refuse_login(&self, name: &str, addr: SocketAddr, mechanism: &str, why: &str) {
         // A client may have typed its password in place of its name.
-        let name = check_user_name(name).map_or("", |()| name);
+        let is_known = self.tenants.access.policy().user(name).is_some();
+        let name = if is_known { name } else { "" };
         self.audit_login(&Principal::user(name), addr, mechanism, Some(why));
         tokio::time::sleep(REFUSAL_DELAY).await;
     }
