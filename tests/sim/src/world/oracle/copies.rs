@@ -228,9 +228,12 @@ impl World {
             let is_wiped = |other: NodeId| {
                 let id = view.spec.id;
                 let shadow = self.node_by_id(other);
-                // A replica that is there and has never acked a record has lost nothing.
-                let only_lags = shadow.replicas.contains_key(&id)
-                    && Some(self.oracle.promises.acked(index_of(other), id)) <= view.state.start();
+                // A replica that has every record that it has acked has lost nothing.
+                let acked = self.oracle.promises.acked(index_of(other), id);
+                let only_lags = shadow.replicas.get(&id).is_some_and(|it| {
+                    Some(acked) <= view.state.start()
+                        || (!it.end_unknown && acked <= it.written.end)
+                });
                 id < shadow.lost_below && !only_lags && digest_on(other, &view).is_none()
             };
             let left = view
