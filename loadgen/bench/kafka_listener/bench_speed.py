@@ -30,7 +30,7 @@ def native(linger_ms):
     return report
 
 
-def kafka_per_s(cluster, linger_ms, partitions, count, idempotence="false"):
+def kafka_per_s(cluster, linger_ms, partitions, count, idempotence):
     cluster.seam(f"topic create speed --segment-bytes 64MiB --ranges {partitions}")
     tool = [installed("librdkafka") / "src/examples/rdkafka_performance", "-t", "speed",
             "-b", cluster.bootstrap, "-c", count]
@@ -41,7 +41,6 @@ def kafka_per_s(cluster, linger_ms, partitions, count, idempotence="false"):
                    "-X", f"queue.buffering.max.messages={WINDOW}")
         read = re.findall(r"(\d+) messages .* consumed", "\n".join(consumer.finish()))
     assert int(read[-1]) == count, f"the consumer has read {read[-1]} of {count} records"
-    cluster.seam("topic delete speed --yes")
     marks = [(int(n), int(ms)) for n, ms in re.findall(r"(\d+) delivered .* in (\d+)ms", text)]
     # The time until the first acks does not count, as in loadgen.
     (first, first_ms), *_, (last, last_ms) = [it for it in marks if it[0] > 0]
@@ -53,22 +52,25 @@ def kafka_per_s(cluster, linger_ms, partitions, count, idempotence="false"):
 def kafka_speed():
     """librdkafka's write rate beside the native client's.
 
-    Both keep 4,096 records of 1 KiB in flight, beside one consumer."""
-    with Cluster(SMALL) as cluster:
-        for linger_ms in [5, 0]:
+    Both keep 4,096 records of 1 KiB in flight, beside one consumer. Each rate gets a new cluster,
+    because nodes would still be freeing the files of the run before it."""
+    for linger_ms in [5, 0]:
+        with Cluster(SMALL):
             report = native(linger_ms)
-            rates = {"native": round(report["throughput"]["records_per_s"])}
-            count = rates["native"] * (RUN_S + 1)
-            rates["librdkafka"] = kafka_per_s(cluster, linger_ms, 1, count)
-            rates["librdkafka, 50 partitions"] = kafka_per_s(cluster, linger_ms, 50, count)
-            # With idempotence, librdkafka spins on a core while it waits for acks.
-            rates["librdkafka, idempotent"] = kafka_per_s(cluster, linger_ms, 1, count, "true")
-            for name, per_s in rates.items():
-                yield Figure(f"linger {linger_ms} ms: {name}", per_s, "records/s", better=HIGHER)
-            yield Figure(f"linger {linger_ms} ms: librdkafka / native",
-                         rates["librdkafka"] / rates["native"], at_least=0.8, by_median=True)
-        with loaded(cluster, "librdkafka", 1, rate=1000) as load:
-            time.sleep(10)
+        rates = {"native": round(report["throughput"]["records_per_s"])}
+        count = rates["native"] * (RUN_S + 1)
+        # With idempotence, librdkafka spins on a core while it waits for acks.
+        for name, partitions, idempotence in [("librdkafka", 1, "false"),
+                                              ("librdkafka, 50 partitions", 50, "false"),
+                                              ("librdkafka, idempotent", 1, "true")]:
+            with Cluster(SMALL) as cluster:
+                rates[name] = kafka_per_s(cluster, linger_ms, partitions, count, idempotence)
+        for name, per_s in rates.items():
+            yield Figure(f"linger {linger_ms} ms: {name}", per_s, "records/s", better=HIGHER)
+        yield Figure(f"linger {linger_ms} ms: librdkafka / native",
+                     rates["librdkafka"] / rates["native"], at_least=0.8, by_median=True)
+    with Cluster(SMALL) as cluster, loaded(cluster, "librdkafka", 1, rate=1000) as load:
+        time.sleep(10)
     latencies_us = {"native": report["bench"]["append"]["p50_us"],
                     "librdkafka from Python": median(load.waits_s("acked")) * 1e6}
     for name, latency_us in latencies_us.items():
