@@ -20,7 +20,7 @@ pub type BrokenFiles = BTreeMap<SegmentId, Option<Lsn>>;
 impl FileLoop {
     /// Stops writing the file after `action` has failed with `error`, and tells the core.
     pub(super) fn give_up(&mut self, log: &SegmentLog, action: &str, error: &io::Error) {
-        // A reader that misses the lost bytes must not mark the file for good.
+        // With this flag a failed read writes no corruption marker, which would outlast a restart.
         log.state.lock().corrupt = true;
         if self.broken.len() >= MAX_BROKEN {
             return self.fail(action, self.path(log.id), error);

@@ -20,8 +20,8 @@ const SMALLEST_SHARE: u64 = 1024;
 /// Returns the most segments after `before` that are worth a merge, if any are.
 ///
 /// They are if the output is `bucket.merge_factor` times as large as the largest of them. That
-/// bounds how often a byte is copied. They end before an object that the store refuses, which would
-/// fail each attempt and hold up the later merges.
+/// bounds how often a byte is copied. The inputs end before an object that the store refuses,
+/// because that object would fail each attempt and block the range's later merges.
 pub(super) fn inputs_after(
     cx: Context<'_>,
     bucket: &Bucket,

@@ -17,8 +17,8 @@ impl Nodes {
         beat.map_or(SpaceLevel::Ok, |beat| beat.space.disk.level)
     }
 
-    /// Returns whether the node has so much free space that placement does not avoid it for
-    /// segments of this size.
+    /// Returns whether the node's disk is neither low nor full, and has room for two segments of
+    /// this size.
     pub fn has_room_for(&self, cx: Context<'_>, id: NodeId, segment_bytes: u64) -> bool {
         let free_bytes = self.health(cx, id).heartbeat.map(|beat| beat.free_bytes);
         self.space_level(cx, id) == SpaceLevel::Ok && !is_tight(free_bytes, segment_bytes)
