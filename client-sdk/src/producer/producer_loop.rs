@@ -96,11 +96,13 @@ impl ProducerLoop {
         }
     }
 
-    /// Opens a stream at once, and runs until the range's inbox is closed and every record has its
-    /// outcome.
+    /// Runs until the range's inbox is closed and every record has its outcome. Opens a stream at
+    /// once, unless the settings fix another range: then the first batch opens it.
     pub async fn run(mut self) {
         let wake = Arc::clone(&self.shared.inboxes[self.range as usize].wake);
-        self.step(Input::Connect);
+        if self.shared.settings.range.is_none_or(|it| it == self.range) {
+            self.step(Input::Connect);
+        }
         while self.feed_batches() {
             let handover = self
                 .stream

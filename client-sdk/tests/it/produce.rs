@@ -71,6 +71,21 @@ async fn records_without_a_key_share_batches_and_use_all_ranges() {
     assert!(batches < 300, "{batches} batches of 1000 small records");
 }
 
+/// One such producer for each of 256 ranges once used up the 65,536 streams of their connection.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_producer_with_a_fixed_range_opens_only_the_streams_that_it_uses() {
+    let cluster = Cluster::start(64, 1).await;
+    let streams = || cluster.plan.produce_streams.load(Ordering::Relaxed);
+    let producer = start_producer(cluster.producer().range(63)).await;
+    assert_eq!(write(&producer, "fixed").await.unwrap().range, 63);
+    assert_eq!(streams(), 1);
+
+    let handle = producer.send_to(5, Record::new("other")).await.unwrap();
+    assert_eq!(in_time(handle).await.unwrap().range, 5);
+    in_time(producer.close()).await.unwrap();
+    assert_eq!(streams(), 2);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn outcomes_come_by_callback_with_their_token() {
     let cluster = Cluster::start(1, 1).await;

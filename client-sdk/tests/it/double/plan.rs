@@ -83,6 +83,8 @@ pub struct FaultPlan {
     pub append: Mutex<Box<dyn FnMut(u64) -> Fate + Send>>,
     /// Chooses a tail batch's fate from the number of batches before it.
     pub tail: Mutex<Box<dyn FnMut(u64) -> TailFate + Send>>,
+    /// Counts the produce streams that clients have opened.
+    pub produce_streams: AtomicU64,
     /// Counts the calls of `append`.
     pub appends: AtomicU64,
     /// Counts the calls of `tail`.
@@ -107,6 +109,7 @@ impl Default for FaultPlan {
         FaultPlan {
             append: Mutex::new(Box::new(|_| Fate::Written)),
             tail: Mutex::new(Box::new(|_| TailFate::Served)),
+            produce_streams: AtomicU64::new(0),
             appends: AtomicU64::new(0),
             served: AtomicU64::new(0),
             unaware: AtomicU32::new(0),

@@ -163,6 +163,7 @@ impl ServedStream {
     }
 
     async fn produce(mut self, log: &RangeLog) -> Option<()> {
+        self.plan.produce_streams.fetch_add(1, Relaxed);
         self.pass(FaultPoint::ProduceOpen).await?;
         let opened = FromRouter::ProduceOpened {
             range: RangeId(7),
