@@ -151,6 +151,7 @@ impl ProcessorTicks {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn the_steal_share_covers_the_time_between_two_readings() {
@@ -196,10 +197,7 @@ mod tests {
         if !shm.is_dir() {
             return;
         }
-        assert!(matches!(
-            survey(shm, false),
-            Err(EnvironmentError::Memory { .. })
-        ));
+        assert_matches!(survey(shm, false), Err(EnvironmentError::Memory { .. }));
         assert!(survey(shm, true).is_ok());
     }
 

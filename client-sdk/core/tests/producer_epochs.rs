@@ -9,6 +9,7 @@ use seamlog_sdk_core::producer::{Effect, Input, ProduceStreamId, ProducerSetting
 use seamlog_wire::batch::{BatchBuilder, BatchHeader, Compression};
 use seamlog_wire::error::{ErrorCode, WireError};
 use seamlog_wire::{Machine, Offset, ProducerId, Tick};
+use std::assert_matches;
 
 const NOW: Tick = Tick(1_000);
 const DEADLINE: Tick = Tick(30_000_000);
@@ -111,7 +112,7 @@ fn a_producer_that_segd_forgot_starts_over() {
     assert_eq!(rig.take_sent(), [(7, 1, 0), (7, 1, 2)]);
     rig.ack(3);
     rig.ack(4);
-    assert!(matches!(rig.done[..], [(0, Ok(_)), (1, Ok(_)), (2, Ok(_))]));
+    assert_matches!(rig.done[..], [(0, Ok(_)), (1, Ok(_)), (2, Ok(_))]);
 }
 
 #[test]

@@ -8,6 +8,7 @@ use seamlog_sdk_core::tail::{Tail, TailEffect, TailFailure, TailInput, TailSetti
 use seamlog_wire::error::{ErrorCode, WireError};
 use seamlog_wire::msg::TailFrom;
 use seamlog_wire::{Machine, Offset, Tick};
+use std::assert_matches;
 
 /// One random event. While no stream is open, every step acts as `Wait`.
 #[derive(Clone, Debug)]
@@ -306,7 +307,7 @@ fn a_tail_gives_up_only_if_it_has_a_limit() {
     };
     assert_eq!(failure(None), None);
     let limited = failure(Some(1_000_000));
-    assert!(matches!(limited, Some(TailFailure::Refused(_))));
+    assert_matches!(limited, Some(TailFailure::Refused(_)));
 }
 
 #[test]

@@ -7,6 +7,7 @@ use futures::{StreamExt, TryStreamExt};
 use seamlog::GroupEvent::{Assigned, Record, Revoked, Revoking};
 use seamlog::{Client, CommitError, ConsumeError, GroupError, Offset, ReadFrom};
 use seamlog::{GroupConsumer, GroupConsumerBuilder, GroupEvent};
+use std::assert_matches;
 use std::time::Duration;
 
 /// Configures a member whose session outlasts every wait of a test.
@@ -143,17 +144,17 @@ async fn events_frame_the_records_of_a_range_that_moves() {
     let (_cluster, client) = filled(2, 2).await;
     let mut first = join(&client).await;
     first.pause(TOPIC, 0).unwrap();
-    assert!(matches!(event(&mut first).await, Assigned { range: 0, .. }));
-    assert!(matches!(event(&mut first).await, Assigned { range: 1, .. }));
+    assert_matches!(event(&mut first).await, Assigned { range: 0, .. });
+    assert_matches!(event(&mut first).await, Assigned { range: 1, .. });
     first.seek(TOPIC, 1, ReadFrom::Last(1)).await.unwrap();
     let Some(Ok(Record(record))) = in_time(first.manual_acks().next_event()).await else {
         panic!("a seek causes no event")
     };
     let mut second = join(&client).await;
     let old_token = record.fencing_token();
-    assert!(matches!(event(&mut first).await, Revoking { range: 1, .. }));
+    assert_matches!(event(&mut first).await, Revoking { range: 1, .. });
     record.ack();
-    assert!(matches!(event(&mut first).await, Revoked { range: 1, .. }));
+    assert_matches!(event(&mut first).await, Revoked { range: 1, .. });
     let Assigned {
         range: 1,
         fencing_token,
@@ -184,15 +185,12 @@ async fn a_group_hears_of_retention_once_even_if_its_program_dies_of_it() {
     let builder = member(&client).auto_commit(None).instance("only");
     let mut hung = builder.clone().build().await.unwrap();
     let heard = in_time(hung.next()).await;
-    assert!(matches!(heard, Some(Err(ConsumeError::Trimmed { .. }))));
+    assert_matches!(heard, Some(Err(ConsumeError::Trimmed { .. })));
     let mut restarted = builder.build().await.unwrap();
     assert_eq!(take(&mut restarted).await, (0, 1));
     hung.pause(TOPIC, 0).unwrap();
     let end = in_time(hung.next()).await.unwrap();
-    assert!(matches!(
-        end,
-        Err(ConsumeError::Group(GroupError::Replaced { .. }))
-    ));
+    assert_matches!(end, Err(ConsumeError::Group(GroupError::Replaced { .. })));
 }
 
 /// Regression: the member kept its ranges for as long as the application kept the consumer, and had

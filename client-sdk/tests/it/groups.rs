@@ -4,6 +4,7 @@ use crate::double::{Cluster, TOPIC, TailFate};
 use crate::helpers::*;
 use seamlog::{CommitError, GroupAdminError, GroupConsumer, Offset, ReadFrom, Record, ResetTo};
 use seamlog_wire::ErrorCode;
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -203,10 +204,10 @@ async fn a_reset_needs_an_idle_group_or_force() {
     fill(&cluster, 0, 10).await;
     let client = cluster.client();
     let groups = cluster.client().groups();
-    assert!(matches!(
+    assert_matches!(
         groups.describe("g").await,
         Err(GroupAdminError::Unknown { .. })
-    ));
+    );
     let builder = client.consumer(TOPIC).group("g").label("me");
     let mut consumer = builder.build().await.unwrap();
     take_distinct(&mut consumer, 10 * RANGES).await;

@@ -6,6 +6,7 @@ use seamlog::{Client, ConsumeError, Error, ErrorCode, Offset, ReadFrom};
 use seamlog_transport::pki::DevCa;
 use seamlog_transport::quic::{self, Acceptor, QuicConfig};
 use seamlog_transport::{Role, TlsMaterial};
+use std::assert_matches;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -46,7 +47,7 @@ async fn a_certificate_from_another_ca_is_not_authorized() {
     let mut mixed = other.paths("client");
     mixed.ca = cluster.ca.ca_cert();
     config.tls = mixed.into();
-    assert!(matches!(Client::new(config), Err(Error::Tls(_))));
+    assert_matches!(Client::new(config), Err(Error::Tls(_)));
     // If the client also trusts only the other CA, the handshake fails.
     let mut config = cluster.config();
     config.tls = other.paths("client").into();
@@ -161,7 +162,7 @@ async fn settings_that_cannot_work_are_refused_at_once() {
     let mut nobody = good.clone();
     nobody.metad.clear();
     nobody.routers.clear();
-    assert!(matches!(Client::new(nobody), Err(Error::NoPeers(_))));
+    assert_matches!(Client::new(nobody), Err(Error::NoPeers(_)));
     let mut no_file = good.clone();
     no_file.tls = cluster.ca.paths("absent").into();
     let error = Client::new(no_file).unwrap_err().to_string();

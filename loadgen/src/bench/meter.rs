@@ -144,7 +144,7 @@ impl Meter {
     pub fn on_failure(&mut self, due_us: u64, done_us: u64) {
         self.advance(done_us);
         let is_measured = done_us >= self.window.start_us;
-        let measured = Some(&mut self.measured).filter(|_| is_measured);
+        let measured = is_measured.then_some(&mut self.measured);
         for counts in measured.into_iter().chain([&mut self.second]) {
             counts.failed += 1;
             counts.append.record(done_us.saturating_sub(due_us));

@@ -76,6 +76,7 @@ impl EtcdSettings {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn each_rule_is_checked() {
@@ -94,24 +95,24 @@ mod tests {
             with(|it| it.endpoints.clear()),
             Err(SettingsError::NoEndpoint)
         );
-        assert!(matches!(
+        assert_matches!(
             with(|it| it.endpoints[0] = "127.0.0.1:2379".into()),
             Err(SettingsError::Scheme(_))
-        ));
-        assert!(matches!(
+        );
+        assert_matches!(
             with(|it| it.endpoints[0] = "https://a:2379".into()),
             Err(SettingsError::NoAuthority(_))
-        ));
+        );
         let tls = |it: &mut EtcdSettings| {
             it.tls = Some(TlsFiles {
                 ca: "ca.crt".into(),
                 client: None,
             })
         };
-        assert!(matches!(with(tls), Err(SettingsError::NoTls(_))));
-        assert!(matches!(
+        assert_matches!(with(tls), Err(SettingsError::NoTls(_)));
+        assert_matches!(
             with(|it| it.lease = Duration::from_millis(2500)),
             Err(SettingsError::Lease(_))
-        ));
+        );
     }
 }

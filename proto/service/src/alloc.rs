@@ -4,14 +4,9 @@
 pub use mimalloc::MiMalloc as Allocator;
 use std::time::Duration;
 
-#[allow(unsafe_code)] // The crate `mimalloc` links this function, but does not wrap it.
-unsafe extern "C" {
-    safe fn mi_collect(force: bool);
-}
-
 /// Gives free memory back to the system at once. mimalloc would wait a second for it to be reused.
 pub(crate) fn return_free_memory_now() {
-    mi_collect(true);
+    mimalloc::collect(true);
 }
 
 /// Starts a thread that gives free memory back to the system once a second. mimalloc does that only
@@ -30,7 +25,7 @@ pub fn return_free_memory() {
         let _allocated = std::hint::black_box(Box::new(0u8));
         loop {
             std::thread::sleep(Duration::from_secs(1));
-            mi_collect(false);
+            mimalloc::collect(false);
         }
     });
 }

@@ -25,4 +25,5 @@ pub mod settings;
 mod start;
 pub mod throttle;
 
+use seamlog_features as _;
 pub use start::{STOP_LIMIT, init, runtime, start_again};

@@ -180,6 +180,7 @@ fn dns_names(cert: &CertificateDer<'_>) -> Result<Vec<String>, IdentityError> {
 mod tests {
     use super::*;
     use rcgen::{CertificateParams, KeyPair};
+    use std::assert_matches;
 
     fn principal(names: &[&str]) -> Result<Principal, IdentityError> {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
@@ -261,14 +262,14 @@ mod tests {
     fn exactly_one_role_makes_an_identity() {
         let metad = principal(&["localhost", "metad", "metad-1", "127.0.0.1"]).unwrap();
         assert_eq!((&*metad.name, metad.role), ("metad-1", Role::Metad));
-        assert!(matches!(
+        assert_matches!(
             principal(&["segd-1", "localhost"]),
             Err(IdentityError::Role { found: 0, .. })
-        ));
-        assert!(matches!(
+        );
+        assert_matches!(
             principal(&["segd-1", "segd", "metad"]),
             Err(IdentityError::Role { found: 2, .. })
-        ));
+        );
         assert_eq!(principal_of_chain(None), Err(IdentityError::NoCertificate));
     }
 }

@@ -12,6 +12,7 @@
 use std::fmt::Display;
 
 use crate::typed_reader::TypedReader;
+use postcard::{DecodeError, DeserializerError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -95,7 +96,7 @@ pub fn store_compressed<T: Serialize + ?Sized>(value: &T) -> Box<[u8]> {
 }
 
 fn compress(bytes: &[u8]) -> Box<[u8]> {
-    lz4_flex::compress_prepend_size(bytes)[..].into()
+    lz4_flex::block::compress_prepend_size(bytes)[..].into()
 }
 
 /// Decodes what [`store_compressed`] wrote.
@@ -109,18 +110,23 @@ fn decompress(bytes: &[u8]) -> Result<Vec<u8>, CodecError> {
     if len / 256 > block.len() {
         return Err(malformed("the length of a compressed block is too large"));
     }
-    lz4_flex::decompress(block, len).map_err(malformed)
+    lz4_flex::block::decompress(block, len).map_err(malformed)
 }
 
 /// Encodes `value` by position, so its type can never gain a field.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
-    postcard::to_extend(value, vec![MESSAGE_VERSION]).expect("plain data always encodes")
+    let mut bytes = vec![MESSAGE_VERSION];
+    postcard::to_extend(value, &mut bytes).expect("plain data always encodes");
+    bytes
 }
 
 /// Decodes what [`encode`] wrote. Refuses trailing bytes and any other message version.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     let (value, rest) =
-        postcard::take_from_bytes(body(bytes, MESSAGE_VERSION)?).map_err(malformed)?;
+        postcard::take_from_bytes(body(bytes, MESSAGE_VERSION)?).map_err(|why| match why {
+            DeserializerError::Decode(DecodeError::Pop(_)) => malformed("they end too soon"),
+            other => malformed(other),
+        })?;
     nothing_left(rest)?;
     Ok(value)
 }

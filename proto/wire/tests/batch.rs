@@ -8,6 +8,7 @@ use common::{BatchSpec, batch_spec, check, hex};
 use proptest::prelude::*;
 use seamlog_wire::batch::*;
 use seamlog_wire::{ErrorCode, Offset, ProducerId, WireError};
+use std::assert_matches;
 
 /// Written by kafka-python 2.x (`DefaultRecordBatchBuilder`). Only the leader epoch, which the
 /// checksum does not cover, was changed from 0 to -1, as the format asks of a client.
@@ -97,7 +98,7 @@ fn stamping_the_offset_keeps_the_checksum_valid() {
     let before = own.clone();
     for too_far in [u64::MAX, i64::MAX as u64 - 2, 1 << 63] {
         let result = stamp_base_offset(&mut own, Offset(too_far));
-        assert!(matches!(result, Err(BatchError::Offsets { .. })));
+        assert_matches!(result, Err(BatchError::Offsets { .. }));
     }
     assert_eq!(own, before);
     stamp_base_offset(&mut own, Offset(i64::MAX as u64 - 3)).unwrap();
@@ -112,10 +113,10 @@ fn a_new_producer_makes_a_new_checksum() {
     for (id, epoch, sequence) in [(1 << 63, 0, 0), (1, -1, 0), (1, 0, -1)] {
         let bad = (ProducerId(id), epoch, sequence);
         let result = stamp_producer(&mut batch, bad);
-        assert!(matches!(result, Err(BatchError::Producer { .. })));
+        assert_matches!(result, Err(BatchError::Producer { .. }));
         let mut builder = BatchBuilder::new(Compression::None, Some(bad));
         builder.push(0, None, None, &[]).unwrap();
-        assert!(matches!(builder.build(), Err(BatchError::Producer { .. })));
+        assert_matches!(builder.build(), Err(BatchError::Producer { .. }));
     }
     assert_eq!(batch, before);
 }
@@ -147,7 +148,7 @@ fn the_builder_keeps_its_limits_and_stays_usable() {
     let mut far = BatchBuilder::default();
     far.push(i64::MIN, None, None, &[]).unwrap();
     let error = far.push(1, None, None, &[]).unwrap_err();
-    assert!(matches!(error, BatchError::Record { index: 1, .. }));
+    assert_matches!(error, BatchError::Record { index: 1, .. });
 }
 
 #[test]
@@ -236,7 +237,7 @@ fn a_gap_entry_takes_offsets_and_holds_nothing() {
     assert_eq!(verify(&entry, 1 << 20), Err(BatchError::Attributes(0x20)));
     assert_eq!(records(&entry), Err(BatchError::Attributes(0x20)));
     for (base, span) in [(0, 0), (1 << 62, 1 << 62)] {
-        assert!(matches!(gap(Offset(base), span), Err(BatchError::Gap(_))));
+        assert_matches!(gap(Offset(base), span), Err(BatchError::Gap(_)));
     }
     for at in 17..entry.len() {
         let mut corrupt = entry.to_vec();

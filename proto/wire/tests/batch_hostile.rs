@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use seamlog_wire::batch::BatchError::{Record as BadRecord, *};
 use seamlog_wire::batch::*;
 use seamlog_wire::{ErrorCode, Offset, ProducerId};
+use std::assert_matches;
 
 /// Returns the error of `batch`, which verifying and reading must agree on.
 fn error_of(batch: Vec<u8>) -> BatchError {
@@ -69,9 +70,9 @@ fn wrong_counts_are_rejected() {
     let section = &three(Compression::None)[BATCH_HEADER_LEN..];
     verify_crc(&around(section, 2, 0)).unwrap();
     let claim = |count| error_of(around(section, count, 0));
-    assert!(matches!(claim(2), TrailingRecordBytes { records: 2, .. }));
-    assert!(matches!(claim(4), BadRecord { index: 3, .. }));
-    assert!(matches!(claim(1 << 20), BadRecord { index: 3, .. }));
+    assert_matches!(claim(2), TrailingRecordBytes { records: 2, .. });
+    assert_matches!(claim(4), BadRecord { index: 3, .. });
+    assert_matches!(claim(1 << 20), BadRecord { index: 3, .. });
     assert_eq!(claim(i32::MAX).code(), ErrorCode::BatchTooLarge);
 }
 
@@ -88,7 +89,7 @@ fn offsets_that_skip_or_repeat_are_rejected() {
     let at = BATCH_HEADER_LEN + record_len + 3;
     assert_eq!(valid[at], 2, "zigzag 1");
     for other in [0, 4, 1] {
-        assert!(matches!(corrupt(at, [other]), BadRecord { index: 1, .. }));
+        assert_matches!(corrupt(at, [other]), BadRecord { index: 1, .. });
     }
 }
 
@@ -98,7 +99,7 @@ fn each_bad_header_field_has_its_error() {
     assert_eq!(corrupt(8, 48i32.to_be_bytes()), Length(48));
     assert_eq!(corrupt(8, (-1i32).to_be_bytes()), Length(-1));
     let too_long = corrupt(8, i32::MAX.to_be_bytes());
-    assert!(matches!(too_long, Truncated { .. }));
+    assert_matches!(too_long, Truncated { .. });
     for codec in 5..8 {
         assert_eq!(corrupt(22, [codec]), UnknownCodec(codec));
     }
@@ -118,7 +119,7 @@ fn each_bad_header_field_has_its_error() {
     let highest = check(&tampered(0, &(i64::MAX - 3).to_be_bytes())).unwrap();
     assert_eq!(highest.next_offset(), Offset(i64::MAX as u64));
     for id in [i64::MIN, -2] {
-        assert!(matches!(corrupt(43, id.to_be_bytes()), Producer { .. }));
+        assert_matches!(corrupt(43, id.to_be_bytes()), Producer { .. });
     }
     assert!(matches!(corrupt(51, [0x80]), Producer { .. }), "epoch");
     assert!(matches!(corrupt(53, [0x80]), Producer { .. }), "sequence");
@@ -127,7 +128,7 @@ fn each_bad_header_field_has_its_error() {
     let expected = MaxTimestamp { stored, largest };
     assert_eq!(corrupt(35, stored.to_be_bytes()), expected);
     let overflow = corrupt(27, i64::MAX.to_be_bytes());
-    assert!(matches!(overflow, BadRecord { index: 1, .. }));
+    assert_matches!(overflow, BadRecord { index: 1, .. });
 }
 
 #[test]
@@ -210,7 +211,7 @@ fn mending_corrects_the_max_timestamp_and_excuses_nothing_else() {
     assert_eq!(mended, three(Compression::None));
     unset[35] = 0;
     let corrupt = verify_and_mend(unset.into(), &limits, &mut 0);
-    assert!(matches!(corrupt, Err(Crc { .. })));
+    assert_matches!(corrupt, Err(Crc { .. }));
 
     let mut builder = BatchBuilder::default();
     for key in [None, Some(&b""[..]), None] {

@@ -12,6 +12,7 @@ use seamlog_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId, Tra
 use seamlog_wire::{copies, fetch, msg, report, space};
 use serde::de::DeserializeOwned;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
@@ -54,7 +55,7 @@ fn cut_extended_huge_and_deep_values_are_malformed() {
     let deep = [&[STORAGE_VERSION][..], &[0x91; 100_000]].concat();
     for bytes in cut.chain([extended, huge, deep]) {
         let loaded = codec::load::<serde::de::IgnoredAny>(&bytes);
-        assert!(matches!(loaded, Err(CodecError::Malformed(_))));
+        assert_matches!(loaded, Err(CodecError::Malformed(_)));
     }
 }
 
@@ -137,11 +138,11 @@ fn the_named_watch_lists_all_settings_once_and_may_have_unknown_fields() {
         .map(segment)
         .into();
     let bytes = update.encode();
-    let plain = lz4_flex::decompress_size_prepended(&bytes[1..]).expect("one block");
+    let plain = lz4_flex::block::decompress_size_prepended(&bytes[1..]).expect("one block");
     assert_eq!(occurrences(&plain, "segment_bytes"), 2);
     for first in ["update", "version", "spec", "id"] {
         let grown = with_unknown_field(&plain, first).expect(first);
-        let grown = [&bytes[..1], &lz4_flex::compress_prepend_size(&grown)].concat();
+        let grown = [&bytes[..1], &lz4_flex::block::compress_prepend_size(&grown)].concat();
         assert_eq!(MetaUpdate::decode(&grown).as_ref(), Ok(&update));
     }
 }
@@ -249,6 +250,6 @@ fn deeply_nested_variants_and_a_false_length_are_malformed() {
     .concat();
     for bytes in [deep, vec![STORAGE_VERSION, 0xdd, 0xff, 0xff, 0xff, 0xff]] {
         let loaded = codec::load::<Vec<Shape>>(&bytes);
-        assert!(matches!(loaded, Err(CodecError::Malformed(_))));
+        assert_matches!(loaded, Err(CodecError::Malformed(_)));
     }
 }

@@ -8,6 +8,7 @@ use proptest::prelude::*;
 use seamlog_wire::envelope::EnvelopeError::*;
 use seamlog_wire::envelope::*;
 use seamlog_wire::{Epoch, Offset, SegmentId};
+use std::assert_matches;
 
 /// Laid out by hand with an independent CRC-32C.
 const GOLDEN: &str = "53454745 01 01 0000 0500000000000000 0600000000000000 0700000000000000
@@ -58,8 +59,8 @@ fn each_kind_of_corruption_has_its_error() {
     }
     assert_eq!(corrupt(6, &[1, 0]), unknown(1, 1, 1));
     assert_eq!(corrupt(32, &[5]), Truncated { need: 49, have: 48 });
-    assert!(matches!(corrupt(32, &[3]), BadBodyChecksum { .. }));
-    assert!(matches!(corrupt(36, &[0]), BadBodyChecksum { .. }));
+    assert_matches!(corrupt(32, &[3]), BadBodyChecksum { .. });
+    assert_matches!(corrupt(36, &[0]), BadBodyChecksum { .. });
     let limit = MAX_ENVELOPE_BODY_BYTES as u64;
     let len = limit + 1;
     let too_large = TooLarge { len, limit };
@@ -98,9 +99,9 @@ proptest! {
         bytes[at] ^= flip;
         let error = decode(&bytes).unwrap_err();
         match at {
-            0..4 => assert!(matches!(error, BadMagic(_))),
-            4..ENVELOPE_HEADER_LEN => assert!(matches!(error, BadHeaderChecksum { .. })),
-            _ => assert!(matches!(error, BadBodyChecksum { .. })),
+            0..4 => assert_matches!(error, BadMagic(_)),
+            4..ENVELOPE_HEADER_LEN => assert_matches!(error, BadHeaderChecksum { .. }),
+            _ => assert_matches!(error, BadBodyChecksum { .. }),
         }
     }
 

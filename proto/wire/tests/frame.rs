@@ -14,6 +14,7 @@ use seamlog_wire::table::{ProducerEntry, RememberedBatch, TableSnapshot};
 use seamlog_wire::{
     Epoch, ErrorCode, Offset, ProducerId, RangeId, SegmentId, TraceContext, WireError,
 };
+use std::assert_matches;
 
 /// Laid out by hand with an independent CRC-32C.
 const GOLDEN: &str =
@@ -79,7 +80,7 @@ fn each_bad_header_field_has_its_error() {
             .contains("1 bytes follow")
     );
     let too_short = corrupt(4, &[2, 0, 0, 0, 4]);
-    assert!(matches!(too_short, BadMessage { family, .. } if family == expected));
+    assert_matches!(too_short, BadMessage { family, .. } if family == expected);
 
     let error = WireError::from(FrameError::Version(2));
     assert_eq!((error.code, error.retryable), (ErrorCode::BadFrame, false));
@@ -224,7 +225,7 @@ proptest! {
         header[4..8].copy_from_slice(&(meta.len() as u32).to_le_bytes());
         match Frame::<Peer>::from_bytes(with_valid_crc(header, &meta)) {
             Ok(read) => assert_eq!(Frame::from_bytes(read.encode().unwrap().to_bytes()), Ok(read)),
-            Err(error) => assert!(matches!(error, BadMessage { .. })),
+            Err(error) => assert_matches!(error, BadMessage { .. }),
         }
     }
 }
@@ -242,5 +243,5 @@ fn a_router_refuses_a_large_batch_that_was_corrupt_before_its_frame() {
     assert_eq!(receive(sound.clone()).unwrap().payload, sound);
     let mut corrupt = sound.to_vec();
     corrupt[4000] ^= 1;
-    assert!(matches!(receive(corrupt.into()), Err(Crc { .. })));
+    assert_matches!(receive(corrupt.into()), Err(Crc { .. }));
 }

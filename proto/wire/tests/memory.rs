@@ -16,6 +16,7 @@ use seamlog_wire::frame::{Frame, FrameError, FrameHeader, HEADER_LEN};
 use seamlog_wire::message::{Body, Form};
 use seamlog_wire::msg::{Peer, ToRouter};
 use std::alloc::{GlobalAlloc, Layout, System};
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// An allocator that tracks the allocated bytes in `LIVE` and their maximum in `PEAK`.
@@ -135,7 +136,7 @@ fn hostile_bytes_cost_no_more_than_the_bounds() {
         let mut header: [u8; HEADER_LEN] = head[..HEADER_LEN].try_into().unwrap();
         header[at..at + 4].copy_from_slice(&u32::MAX.to_le_bytes());
         let (result, peak) = peak_of(|| FrameHeader::parse(&header));
-        assert!(matches!(result, Err(FrameError::TooLarge { .. })));
+        assert_matches!(result, Err(FrameError::TooLarge { .. }));
         assert_eq!(peak, 0);
     }
 }

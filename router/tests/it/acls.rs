@@ -12,6 +12,7 @@ use seamlog_wire::meta::{MetaItem, TopicView};
 use seamlog_wire::msg::{FromRouter, TailFrom, TimeKind, ToRouter};
 use seamlog_wire::policy::{Acl, Mode, PolicyChange};
 use seamlog_wire::{ErrorCode, ProducerId, RangeId, TopicId};
+use std::assert_matches;
 
 /// The principal of `World::client`.
 const CALLER: &str = "User:CN=caller";
@@ -194,10 +195,7 @@ async fn a_groups_log_needs_a_acl_for_the_group_and_takes_no_stray_record() {
 
     change(&world, PolicyChange::AddAcl(acl("read group:g"))).await;
     let mut member = world.open_produce(log, 0).await;
-    assert!(matches!(
-        member.next().await.msg,
-        FromRouter::ProduceOpened { .. }
-    ));
+    assert_matches!(member.next().await.msg, FromRouter::ProduceOpened { .. });
     member.append(0, batch_of(CALLER, b"hello")).await;
     assert_eq!(
         member.expect_append_error(0).await.code,

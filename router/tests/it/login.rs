@@ -16,6 +16,7 @@ use seamlog_wire::frame::Frame;
 use seamlog_wire::meta::MetaItem;
 use seamlog_wire::msg::{FromRouter, TailFrom, ToRouter};
 use seamlog_wire::policy::PolicyChange;
+use std::assert_matches;
 use tokio::time::timeout;
 
 fn without_certificate(world: &World) -> TlsMaterial {
@@ -100,10 +101,7 @@ async fn a_login_gives_the_rights_of_its_name_and_a_whole_window() {
             streams.push(TestStream::open(&connection, produce()).await);
         }
         for stream in &mut streams {
-            assert!(matches!(
-                stream.next().await.msg,
-                FromRouter::ProduceOpened { .. }
-            ));
+            assert_matches!(stream.next().await.msg, FromRouter::ProduceOpened { .. });
         }
         streams[0].commit(0, batch(1, 500_000, None)).await;
     }
@@ -168,7 +166,7 @@ async fn silent_strangers_lose_their_slots_and_keep_nobody_out() {
         strangers.push(stranger(&world).await);
     }
     let first = timeout(TIMEOUT, strangers[0].closed()).await.unwrap();
-    assert!(matches!(first, ConnectionError::ApplicationClosed(_)));
+    assert_matches!(first, ConnectionError::ApplicationClosed(_));
     log_in(&world, Some("bob"), "secret").await;
     assert!(
         strangers
@@ -244,14 +242,15 @@ async fn no_connection_becomes_another_principal() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renewals_that_wait_for_a_key_stay_within_the_share_of_their_principal() {
     let provider = Provider::start().await;
-    let world = provider.world(|it| it.limits.memory_bytes = 64 << 20).await;
+    // A few renewals fill this share, so even a busy machine sends them before the first gives up.
+    let world = provider.world(|it| it.limits.memory_bytes = 4 << 20).await;
     world.await_metric("oidc_keys", 1).await;
     let connection = log_in(&world, None, &provider.token("ann")).await;
     provider.state().trouble = Some(String::new());
     let mut claims = provider.claims("ann", 60_000);
     claims["padding"] = "x".repeat(22 << 10).into();
     let token = Signer::new("unknown").sign(&claims);
-    let renewals = (0..400).map(|_| ask(&connection, ToRouter::Login { user: None }, &token));
+    let renewals = (0..40).map(|_| ask(&connection, ToRouter::Login { user: None }, &token));
     let is_overloaded = |answer: &Option<FromRouter>| match answer {
         Some(FromRouter::Error { error }) => error.code == ErrorCode::Overloaded,
         _ => false,

@@ -2,6 +2,7 @@
 
 use crate::client::batch;
 use crate::world::{World, wait_for};
+use std::assert_matches;
 
 const ROLLS: u64 = 5;
 
@@ -68,8 +69,8 @@ async fn a_broken_node_costs_producers_nothing() {
     wait_for("both appends", async || world.node.end(1) == 2).await;
     world.node.cut();
     world.node.withhold_acks(false);
-    assert!(matches!(with_id.expect_ack().await, (0, 0 | 1)));
-    assert!(matches!(without_id.expect_ack().await, (0, 0 | 1)));
+    assert_matches!(with_id.expect_ack().await, (0, 0 | 1));
+    assert_matches!(without_id.expect_ack().await, (0, 0 | 1));
     assert_eq!(world.node.end(1), 2, "a batch was written twice");
     assert!(world.metric("resends").await >= 1);
     assert!(world.metric("upstream_breaks").await >= 1);

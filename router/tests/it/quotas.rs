@@ -7,6 +7,7 @@ use seamlog_wire::batch::{BatchBuilder, Compression};
 use seamlog_wire::meta::MetaItem;
 use seamlog_wire::msg::FromRouter;
 use seamlog_wire::policy::{EVERYBODY, PolicyChange, Quota};
+use std::assert_matches;
 
 pub async fn set_rates(world: &World, write: Option<u64>, read: Option<u64>) {
     let quota = Quota {
@@ -52,13 +53,13 @@ async fn a_refused_bomb_counts_in_full_and_delays_the_principals_other_streams()
     bomb.push(1, None, Some(&vec![0; 1_000_000]), &[]).unwrap();
     first.append(0, bomb.build().unwrap()).await;
     let answer = after_notices(&mut first).await;
-    assert!(matches!(answer, FromRouter::AppendError { seq: 0, .. }));
+    assert_matches!(answer, FromRouter::AppendError { seq: 0, .. });
 
     second.append(0, batch(1, 9, None)).await;
     expect_wait(&mut second).await;
     set_rates(&world, None, None).await;
     let answer = after_notices(&mut second).await;
-    assert!(matches!(answer, FromRouter::AppendAck { seq: 0, .. }));
+    assert_matches!(answer, FromRouter::AppendAck { seq: 0, .. });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

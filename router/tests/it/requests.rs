@@ -9,6 +9,7 @@ use seamlog_wire::gauges::RangeSpan;
 use seamlog_wire::message::Form;
 use seamlog_wire::msg::{FromRouter, TailFrom, ToRouter};
 use seamlog_wire::{Certainty, ErrorCode, NodeId, Offset, RangeId};
+use std::assert_matches;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_names_and_offsets_are_refused() {
@@ -116,7 +117,7 @@ async fn a_bad_frame_ends_its_stream_alone() {
     ] {
         send.write_all(&[0xff; 200]).await.unwrap();
         let answer = reader.read().await.unwrap().unwrap().msg;
-        assert!(matches!(answer, FromRouter::Error { error } if error.code == ErrorCode::BadFrame));
+        assert_matches!(answer, FromRouter::Error { error } if error.code == ErrorCode::BadFrame);
     }
     // One append skips a number, and another comes without `ProduceOpen`.
     let mut skipping = world.producer().await;

@@ -11,6 +11,7 @@ use seamlog_transport::{Role, TlsMaterial};
 use seamlog_wire::meta::*;
 use seamlog_wire::msg::{FromRouter, TailFrom, ToRouter};
 use seamlog_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId};
+use std::assert_matches;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
@@ -191,7 +192,7 @@ impl World {
     pub async fn producer(&self) -> TestStream {
         let mut stream = self.open_produce("t", 0).await;
         let answer = stream.next().await.msg;
-        assert!(matches!(answer, FromRouter::ProduceOpened { range, .. } if range.0 == 7));
+        assert_matches!(answer, FromRouter::ProduceOpened { range, .. } if range.0 == 7);
         stream
     }
 

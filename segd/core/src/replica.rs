@@ -430,6 +430,7 @@ impl Replica {
 mod tests {
     use super::*;
     use crate::fixtures::{decision, seal};
+    use std::assert_matches;
 
     fn write(epoch: u64, base: u64, next: u64) -> WriteRequest {
         WriteRequest::records(Epoch(epoch), Offset(10), Offset(base)..Offset(next))
@@ -507,7 +508,7 @@ mod tests {
         let mut request = sealed(0);
         request.start = Offset(0);
         let accepted = replica.accept(request);
-        assert!(matches!(accepted, Accept::Write { seal: Some(_), .. }));
+        assert_matches!(accepted, Accept::Write { seal: Some(_), .. });
         replica.persisted(Epoch(0), Offset(0), true);
         assert_eq!(replica.subscribe(NodeId(9), SegmentId(2)), request.seal);
         assert!(replica.decide(decision(0, 2)));

@@ -15,6 +15,7 @@ use seamlog_wire::table::TableSnapshot;
 use seamlog_wire::{Epoch, Offset, SegmentId};
 use segd_core::identity::Identity;
 use segd_core::io::Write;
+use std::assert_matches;
 
 #[test]
 fn golden_values() {
@@ -126,10 +127,10 @@ fn a_segment_of_the_first_release_stays_readable() -> anyhow::Result<()> {
     let records = seamlog_wire::batch::records(&batch)?;
     assert_eq!(records[0].value.as_deref(), Some(&b"value"[..]));
     let end = Offset(0x6bb6);
-    assert!(matches!(read("start")?, Content::Start { table, .. } if table != Default::default()));
-    assert!(matches!(read("promise")?, Content::Promise(Epoch(3))));
-    assert!(matches!(read("seal")?, Content::Seal(it) if it.end == end));
-    assert!(matches!(read("decided")?, Content::Decided(it) if it.end == end));
+    assert_matches!(read("start")?, Content::Start { table, .. } if table != Default::default());
+    assert_matches!(read("promise")?, Content::Promise(Epoch(3)));
+    assert_matches!(read("seal")?, Content::Seal(it) if it.end == end);
+    assert_matches!(read("decided")?, Content::Decided(it) if it.end == end);
 
     let disk = SimDisk::new(1);
     seamlog_journal::whole::replace(&disk, "footer", &[&stored["footer"]])?;

@@ -4,17 +4,17 @@
 
 use crate::disk::BadDisk;
 use fuser::{
-    BsdFileFlags, Config, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags,
-    Generation, INodeNo, LockOwner, MountOption, OpenFlags, Owner, RenameFlags, ReplyAttr,
-    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs,
-    ReplyWrite, Request, Session, TimeOrNow, WriteFlags,
+    Config, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
+    LockOwner, Mode, MountOption, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
+    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request,
+    SecurityContext, Session, SetAttr, WriteFlags,
 };
 use std::ffi::OsStr;
 use std::fs::Metadata;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 /// Several threads serve requests, so that a sync or a slow write does not block the others.
 const THREADS: usize = 4;
@@ -62,22 +62,14 @@ impl Filesystem for Mounted {
         &self,
         _: &Request,
         ino: INodeNo,
-        _mode: Option<u32>,
-        _uid: Option<u32>,
-        _gid: Option<u32>,
-        size: Option<u64>,
-        _atime: Option<TimeOrNow>,
-        _mtime: Option<TimeOrNow>,
-        _ctime: Option<SystemTime>,
-        _fh: Option<FileHandle>,
-        _crtime: Option<SystemTime>,
-        _chgtime: Option<SystemTime>,
-        _bkuptime: Option<SystemTime>,
-        _flags: Option<BsdFileFlags>,
+        changes: SetAttr,
+        _: Option<FileHandle>,
         _kill_suid_gid: bool,
         reply: ReplyAttr,
     ) {
-        let resized = size.map_or(Ok(()), |size| self.0.resize(ino.0, size));
+        let resized = changes
+            .size
+            .map_or(Ok(()), |size| self.0.resize(ino.0, size));
         match resized.and_then(|()| attributes(ino.0, &self.0.metadata(ino.0)?)) {
             Ok(found) => reply.attr(&UNCACHED, &found),
             Err(error) => reply.error(Errno::from(error)),
@@ -89,12 +81,15 @@ impl Filesystem for Mounted {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        mode: Mode,
+        umask: Mode,
         _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let created = self.0.make_dir(parent.0, name.as_ref(), mode & !umask);
+        let created = self
+            .0
+            .make_dir(parent.0, name.as_ref(), u32::from((mode & !umask).bits()));
         entry(created, reply);
     }
 
@@ -135,15 +130,16 @@ impl Filesystem for Mounted {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        flags: i32,
+        mode: Mode,
+        umask: Mode,
+        flags: OpenFlags,
         _: bool,
         _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        let mode = mode & !umask;
-        let exclusive = flags & O_EXCL != 0;
+        let mode = u32::from((mode & !umask).bits());
+        let exclusive = flags.0 & O_EXCL != 0;
         let created = self.0.create(parent.0, name.as_ref(), mode, exclusive);
         let direct = FopenFlags::FOPEN_DIRECT_IO;
         match created.and_then(|(id, metadata)| attributes(id, &metadata)) {

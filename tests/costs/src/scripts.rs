@@ -7,6 +7,7 @@ use seamlog_sdk_core::accumulate::{Accumulator, BatchSettings};
 use seamlog_wire::batch::{self, BatchBuilder, BatchHeader, BatchLimits, Compression};
 use seamlog_wire::msg::{FromSegd, ToSegd};
 use seamlog_wire::{Machine, Offset, ProducerId, Tick, frame::Frame};
+use std::assert_matches;
 
 /// Carries out the append with the given number. The numbers count from 0.
 pub type Step = Box<dyn FnMut(u64)>;
@@ -89,7 +90,7 @@ fn producer() -> Step {
             base_offset: Offset(seq),
         };
         let effects = step(&mut core, seq, ack, &());
-        assert!(matches!(effects[..], [Effect::Done { result: Ok(_), .. }]));
+        assert_matches!(effects[..], [Effect::Done { result: Ok(_), .. }]);
     })
 }
 
@@ -125,7 +126,7 @@ fn router() -> Step {
         let base_offset = Offset(seq);
         let msg = FromSegd::AppendAck { seq, base_offset };
         let effects = step(&mut core, seq, Input::FromSegd { up, msg }, &chains);
-        assert!(matches!(effects[..], [Effect::AckClient { .. }]));
+        assert_matches!(effects[..], [Effect::AckClient { .. }]);
     })
 }
 

@@ -231,6 +231,7 @@ mod tests {
     use super::*;
     use crate::cli::Cli;
     use clap::Parser;
+    use std::assert_matches;
 
     #[test]
     fn round_trips_are_a_list_of_times_or_as_is() {
@@ -251,6 +252,6 @@ mod tests {
         assert_eq!(Mode::ALL.map(|mode| args.required_rolls(mode)), [0, 15, 30]);
         assert_eq!(args.planned_us() / 1_000_000, 47);
         let extra = Mode::ALL.map(|mode| args.block_us(mode, args.planned_rounds(), 29));
-        assert!(matches!(extra, [None, None, Some(..2_000_000)]));
+        assert_matches!(extra, [None, None, Some(..2_000_000)]);
     }
 }

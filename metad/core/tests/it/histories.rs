@@ -6,6 +6,7 @@ use metad_core::{Answer, Command, HistoryMismatch, Meta};
 use seamlog_wire::identity::Lineage;
 use seamlog_wire::report::Report;
 use seamlog_wire::{NodeId, SegmentId};
+use std::assert_matches;
 
 const SECOND: Lineage = Lineage { number: 1, tag: 77 };
 
@@ -52,15 +53,12 @@ fn a_restored_state_is_noticed_even_after_it_has_passed_the_seen_version() {
     let backup = after_terms(one_range(), &[1]);
     let mut lost = backup.clone();
     lost.accepts(prepare(1, 1, &[1, 2, 3]));
-    assert!(matches!(
-        check(&backup, &lost),
-        Err(HistoryMismatch::Behind { .. })
-    ));
+    assert_matches!(check(&backup, &lost), Err(HistoryMismatch::Behind { .. }));
     let restored = after_terms(backup.clone(), &[2, 3]);
-    assert!(matches!(
+    assert_matches!(
         check(&restored, &lost),
         Err(HistoryMismatch::Diverged { .. })
-    ));
+    );
     assert_eq!(check(&restored, &backup), Ok(()));
     assert_eq!(check(&after_terms(lost.clone(), &[2, 3]), &lost), Ok(()));
 }
@@ -69,15 +67,12 @@ fn a_restored_state_is_noticed_even_after_it_has_passed_the_seen_version() {
 fn only_a_higher_lineage_replaces_the_one_that_a_node_knows() {
     let old = after_terms(one_range(), &[1]);
     let mut new = bootstrapped_again(&old, SECOND);
-    assert!(matches!(
+    assert_matches!(
         check(&new, &old),
         Err(HistoryMismatch::BootstrappedAgain(_))
-    ));
+    );
     for other in [bootstrapped_again(&old, Lineage { tag: 5, ..SECOND }), old] {
-        assert!(matches!(
-            check(&other, &new),
-            Err(HistoryMismatch::Lineage { .. })
-        ));
+        assert_matches!(check(&other, &new), Err(HistoryMismatch::Lineage { .. }));
     }
     assert!(new.bootstrap_again(SECOND).is_err());
 }
@@ -97,7 +92,7 @@ fn bootstrapping_again_ends_the_head_with_new_ids_and_deletes_nothing_newer() {
         assert_eq!(rig.meta.segment(id), None);
     }
     let created = rig.create("new", Default::default());
-    assert!(matches!(created, Answer::Topic(id) if id.0 >= SECOND.first_id()));
+    assert_matches!(created, Answer::Topic(id) if id.0 >= SECOND.first_id());
 }
 
 #[test]

@@ -6,6 +6,7 @@ use seamlog_wire::copies::Inventory;
 use seamlog_wire::load::LoadReport;
 use seamlog_wire::topic::TopicConfig;
 use seamlog_wire::{Incarnation, NodeId};
+use std::assert_matches;
 
 /// Ways to break a node.
 const FAULTS: [fn(&mut Rig, u32); 5] = [
@@ -42,7 +43,7 @@ fn the_other_two_nodes_take_over_and_create_topics_within_a_second() {
             ranges: 3,
             ..TopicConfig::default()
         };
-        assert!(matches!(rig.create("new", config), Answer::Topic(_)));
+        assert_matches!(rig.create("new", config), Answer::Topic(_));
         assert!((2..=5).all(|segment| rig.primary(segment) != broken));
     }
 }

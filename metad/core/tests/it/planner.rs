@@ -8,6 +8,7 @@ use seamlog_wire::meta::{BeginRight, NodeState, RollReason};
 use seamlog_wire::report::{GateStats, Report};
 use seamlog_wire::topic::{Placement, TopicConfig};
 use seamlog_wire::{Machine, SegmentId};
+use std::assert_matches;
 
 fn roll_topic(range_index: Option<u32>) -> AdminChange {
     let name = "t".into();
@@ -24,10 +25,10 @@ fn a_topic_is_placed_over_zones_and_opens() {
         );
     }
     let again = rig.create("t", TopicConfig::default());
-    assert!(matches!(again, Answer::Failed(e) if !e.retryable));
+    assert_matches!(again, Answer::Failed(e) if !e.retryable);
     let too_wide = config_with(|config| (config.replicas, config.ack_quorum) = (7, 4));
     let why = "7 usable segd nodes are needed, 5 of 5";
-    assert!(matches!(rig.create("u", too_wide), Answer::Failed(e) if e.detail.contains(why)));
+    assert_matches!(rig.create("u", too_wide), Answer::Failed(e) if e.detail.contains(why));
 }
 
 #[test]
@@ -223,7 +224,7 @@ fn an_operators_roll_reaches_every_head_and_prepares_successors() {
     rig.run_until(1000, |rig| {
         (1..=3).all(|id| rig.ready_successor(id).is_some())
     });
-    assert!(matches!(rig.call(roll_topic(Some(7))), Answer::Failed(e) if !e.retryable));
+    assert_matches!(rig.call(roll_topic(Some(7))), Answer::Failed(e) if !e.retryable);
 }
 
 #[test]
@@ -248,7 +249,7 @@ fn callers_are_answered_when_leadership_is_lost_or_the_log_is_silent() {
     });
     let mark = rig.soft_mark(1, 1);
     rig.advance_silently(5100);
-    assert!(matches!(rig.answer(admin), Answer::Failed(e) if e.retryable));
+    assert_matches!(rig.answer(admin), Answer::Failed(e) if e.retryable);
     assert!(!rig.done(mark));
     let roll = rig.admin(roll_topic(None));
     rig.lose_leadership();

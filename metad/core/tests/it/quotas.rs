@@ -8,6 +8,7 @@ use seamlog_wire::copies::Inventory;
 use seamlog_wire::load::LoadReport;
 use seamlog_wire::policy::{EVERYBODY, PolicyChange, Quota};
 use seamlog_wire::{Incarnation, NodeId};
+use std::assert_matches;
 
 /// Returns a cluster in which each principal may have 20 ranges and one roll a second.
 fn limited() -> Rig {
@@ -43,7 +44,7 @@ fn ranges_count_against_their_creator_from_the_proposal_to_the_deletion() {
     let other = create(&mut rig, "User:b", "other", 20);
     rig.settle();
     assert!(is_over_quota(rig.answer(racing)));
-    assert!(matches!(rig.answer(other), Answer::Topic(_)));
+    assert_matches!(rig.answer(other), Answer::Topic(_));
 
     let name = || "first".to_owned();
     let grow = |total| AdminChange::AddRanges {
@@ -51,14 +52,14 @@ fn ranges_count_against_their_creator_from_the_proposal_to_the_deletion() {
         total,
     };
     assert!(is_over_quota(rig.call(grow(21))));
-    assert!(matches!(rig.call(grow(20)), Answer::Topic(_)));
+    assert_matches!(rig.call(grow(20)), Answer::Topic(_));
     rig.call(AdminChange::DeleteTopic {
         name: name(),
         id: None,
     });
     let again = create(&mut rig, "User:a", "second", 20);
     rig.settle();
-    assert!(matches!(rig.answer(again), Answer::Topic(_)));
+    assert_matches!(rig.answer(again), Answer::Topic(_));
 }
 
 /// Returns a cluster in which the heads 1 to 20 of one principal have asked to roll, and then the
@@ -142,5 +143,5 @@ fn a_head_counts_once_against_the_stored_bytes_of_its_creator() {
     assert_eq!(stored, SEGMENT_BYTES);
     let second = create(&mut rig, "User:a", "second", 1);
     rig.settle();
-    assert!(matches!(rig.answer(second), Answer::Topic(_)));
+    assert_matches!(rig.answer(second), Answer::Topic(_));
 }

@@ -7,6 +7,7 @@ use seamlog_wire::admin::AdminChange;
 use seamlog_wire::meta::{BeginRight, SegmentState, SegmentView};
 use seamlog_wire::report::Report;
 use seamlog_wire::{Epoch, Incarnation, NodeId, SegmentId};
+use std::assert_matches;
 
 fn accept_loss(rig: &mut Rig, segment: u64) -> Answer {
     rig.call(AdminChange::AcceptLoss {
@@ -181,7 +182,7 @@ fn replicas_that_lost_their_copy_make_a_range_stuck() {
 
     // A corrupt replica has no records to copy to the others, so it does not become the agent.
     let answer = accept_loss(&mut rig, 1);
-    assert!(matches!(answer, Answer::LossAccepted { .. }));
+    assert_matches!(answer, Answer::LossAccepted { .. });
     let second = rig.recovery().unwrap();
     assert!(second.epoch > first.epoch && !corrupt.contains(&second.agent));
 }

@@ -10,6 +10,7 @@ use seamlog_wire::meta::{NodeState, SegmentState};
 use seamlog_wire::report::Report;
 use seamlog_wire::topic::{AlterTopic, Cleanup};
 use seamlog_wire::{Offset, SegmentId};
+use std::assert_matches;
 
 fn retaining_bytes(bytes: u64) -> Rig {
     Rig::with_config(5, config_with(|config| config.retention_bytes = bytes))
@@ -40,7 +41,7 @@ fn set_retention_bytes(rig: &mut Rig, bytes: u64) {
     };
     let name = "t".into();
     let answer = rig.call(AdminChange::AlterTopic { name, patch });
-    assert!(matches!(answer, Answer::Topic(_)));
+    assert_matches!(answer, Answer::Topic(_));
 }
 
 #[test]

@@ -8,6 +8,7 @@ use seamlog_wire::meta::{BeginRight, NodeState, Recovery, SegmentState, SegmentV
 use seamlog_wire::report::{AgentStats, Report, RollStats};
 use seamlog_wire::topic::TopicConfig;
 use seamlog_wire::{Epoch, Incarnation, Machine, NodeId, Offset, SegmentId, Tick};
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
@@ -145,7 +146,7 @@ impl Rig {
     /// Creates topic `t`, and waits until all its ranges have a head.
     pub fn create_and_open(&mut self, config: TopicConfig) {
         let ranges = u64::from(config.ranges);
-        assert!(matches!(self.create("t", config), Answer::Topic(_)));
+        assert_matches!(self.create("t", config), Answer::Topic(_));
         self.run_until(1000, |rig| rig.meta.counters().used == ranges);
     }
 

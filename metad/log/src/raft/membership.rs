@@ -185,7 +185,7 @@ async fn next_step(raft: &Raft, peers: &Peers, members: &StoredMembership) -> Op
             _ => {}
         }
     }
-    if newcomers.is_empty() && members.membership().learner_ids().next().is_none() {
+    if newcomers.is_empty() && members.membership().non_write_voter_ids().next().is_none() {
         return None;
     }
     survey(raft, peers, members)

@@ -156,7 +156,7 @@ fn config_of(settings: &RaftSettings) -> Result<Config, openraft::ConfigError> {
         // its old term, it would reuse their indexes.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
-        backoff: "100ms 200ms ..1s".to_owned(),
+        backoff: Some("100ms 200ms ..1s".to_owned()),
         ..Config::default()
     }
     .validate()

@@ -15,9 +15,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{
-    AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-};
+use openraft::raft::{self, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse};
 use parking_lot::Mutex;
 use seamlog_grpc::RaftMessage;
 use seamlog_grpc::raft_client::RaftClient;
@@ -143,12 +141,13 @@ struct AppendAnswers {
 
 impl AppendAnswers {
     /// Returns the next answer, or `None` at the end of the stream. An idle stream never times out.
-    async fn next(mut self) -> RpcResult<Option<(AppendResult, Self)>> {
+    async fn next(mut self) -> RpcResult<Option<(raft::AppendResult<Types>, Self)>> {
         loop {
             if let Ok(message) = timeout(self.limit, self.stream.message()).await {
                 self.sent_at.lock().pop_front();
                 let answer = message.and_then(|message| message.as_ref().map(decode).transpose());
-                return Ok(answer.map_err(rpc_error)?.map(|answer| (answer, self)));
+                let answer: Option<AppendResult> = answer.map_err(rpc_error)?;
+                return Ok(answer.map(|answer| (answer.map_err(Into::into), self)));
             }
             if self.sent_at.lock().front().map(Instant::elapsed) >= Some(self.limit) {
                 return Err(no_answer());
@@ -164,16 +163,16 @@ impl RaftNetworkV2<Types> for MemberLink {
         &mut self,
         rpc: AppendRequest,
         option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<Types>> {
+    ) -> RpcResult<raft::AppendResult<Types>> {
         let mut answers = self.stream_append(stream::iter([rpc]), option).await?;
-        Ok(answers.next().await.ok_or_else(no_answer)??.into())
+        answers.next().await.ok_or_else(no_answer)?
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<AppendResult>>>>
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<raft::AppendResult<Types>>>>>
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
@@ -208,12 +207,22 @@ impl RaftNetworkV2<Types> for MemberLink {
         })
     }
 
-    async fn vote(&mut self, rpc: VoteRequest, option: RPCOption) -> RpcResult<VoteResponse> {
+    async fn vote(
+        &mut self,
+        rpc: raft::VoteRequest<Types>,
+        option: RPCOption,
+    ) -> RpcResult<VoteResponse> {
+        let rpc = VoteRequest::from(rpc);
         let (mut client, route) = self.client()?;
         answer_within(option.hard_ttl(), client.vote(route.request(encode(&rpc)))).await
     }
 
-    async fn pre_vote(&mut self, rpc: VoteRequest, option: RPCOption) -> RpcResult<VoteResponse> {
+    async fn pre_vote(
+        &mut self,
+        rpc: raft::VoteRequest<Types>,
+        option: RPCOption,
+    ) -> RpcResult<VoteResponse> {
+        let rpc = VoteRequest::from(rpc);
         let (mut client, route) = self.client()?;
         answer_within(
             option.hard_ttl(),

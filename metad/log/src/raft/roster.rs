@@ -139,6 +139,7 @@ impl Roster {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn member(name: &str) -> MemberAddr {
         MemberAddr {
@@ -173,10 +174,7 @@ mod tests {
         assert_eq!(step("A B C- c"), promote(3, Some(2)));
         assert_eq!(step("A B c"), promote(2, None));
         assert_eq!(step("A B C c"), Some(Step::DropLearner(3)));
-        assert!(matches!(
-            step("A B C- c-"),
-            Some(Step::SwapLearner { old: 3, .. })
-        ));
+        assert_matches!(step("A B C- c-"), Some(Step::SwapLearner { old: 3, .. }));
     }
 
     #[test]

@@ -10,9 +10,12 @@ use super::rollback::{Confirmed, WENT_BACK, retire_folder};
 use super::route::Route;
 use super::store::LogStore;
 use super::takeover;
-use super::types::{AppendRequest, Raft, Snapshot, VoteRequest, decode, encode};
+use super::types::{
+    AppendRequest, AppendResult, Raft, Snapshot, Vote, VoteRequest, decode, encode,
+};
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, TryStreamExt};
+use openraft::async_runtime::WatchReceiver;
 use seamlog_grpc::RaftMessage;
 use seamlog_transport::cluster::cluster_named_in;
 use seamlog_transport::grpc::authorize;
@@ -38,6 +41,10 @@ pub struct RaftService {
 }
 
 impl RaftService {
+    fn own_vote(&self) -> Vote {
+        self.raft.server_metrics().borrow_watched().vote
+    }
+
     /// Returns the request's body if a metad sent it to this folder. The first such request binds a
     /// folder without a log to the sender's log. Refuses all once this member is known to have lost
     /// entries that it had confirmed.
@@ -84,18 +91,15 @@ fn append_requests(stream: Streaming<RaftMessage>) -> impl Stream<Item = AppendR
 #[tonic::async_trait]
 impl seamlog_grpc::raft_server::Raft for RaftService {
     async fn vote(&self, request: Request<RaftMessage>) -> Reply {
-        reply(
-            self.raft
-                .vote(decode(&self.authorize(request).await?)?)
-                .await,
-        )
+        let request: VoteRequest = decode(&self.authorize(request).await?)?;
+        reply(self.raft.vote(request.for_voter(self.own_vote())).await)
     }
 
     async fn pre_vote(&self, request: Request<RaftMessage>) -> Reply {
         let request: VoteRequest = decode(&self.authorize(request).await?)?;
         match takeover::consent(&self.raft, &self.peers, &request) {
             Some(granted) => Ok(Response::new(encode(&granted))),
-            None => reply(self.raft.pre_vote(request).await),
+            None => reply(self.raft.pre_vote(request.for_voter(self.own_vote())).await),
         }
     }
 
@@ -130,7 +134,9 @@ impl seamlog_grpc::raft_server::Raft for RaftService {
     async fn append(&self, request: Request<Streaming<RaftMessage>>) -> Reply<Self::AppendStream> {
         let requests = append_requests(self.authorize(request).await?);
         let results = self.raft.stream_append(requests);
-        let answers = results.map(|result| reply(result).map(Response::into_inner));
+        let answers = results
+            .map_ok(|result| -> AppendResult { result.map_err(Into::into) })
+            .map(|result| reply(result).map(Response::into_inner));
         Ok(Response::new(answers.boxed()))
     }
 

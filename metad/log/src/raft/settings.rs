@@ -159,6 +159,7 @@ impl RaftSettings {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn validate_with(change: fn(&mut RaftSettings)) -> Result<(), SettingsError> {
         let member = |id: u64| RaftMember {
@@ -183,7 +184,7 @@ mod tests {
         let twice = validate_with(|settings| settings.members[1].name = "metad-1".into());
         assert_eq!(twice, Err(SettingsError::Twice("metad-1".into())));
         let too_slow = validate_with(|settings| settings.timing.heartbeat_ms = 900);
-        assert!(matches!(too_slow, Err(SettingsError::Order(_))));
+        assert_matches!(too_slow, Err(SettingsError::Order(_)));
         let too_fast = validate_with(|settings| settings.timing.heartbeat_ms = 1);
         assert_eq!(too_fast, Err(SettingsError::Heartbeat(1)));
     }

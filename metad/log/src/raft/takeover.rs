@@ -12,12 +12,12 @@ use super::greeter::{greet, own_greeting};
 use super::leader_probe::{LeaderProbe, Round};
 use super::network::Network;
 use super::peers::Peers;
-use super::types::{LogId, Raft, RaftId, Vote, VoteRequest, VoteResponse};
+use super::types::{LogId, Raft, RaftId, Types, Vote, VoteRequest, VoteResponse};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::TransferLeaderRequest;
+use openraft::raft::{self, TransferLeaderRequest};
 use seamlog_wire::members::MemberAddr;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -128,10 +128,10 @@ async fn most_voters_agree(raft: &Raft, peers: &Arc<Peers>, lost: Vote) -> bool 
         return false;
     }
     voters.remove(&lost.leader_id.node_id);
-    let request = VoteRequest {
+    let request = raft::VoteRequest {
         vote: Vote::new(lost.leader_id.term + 1, own),
         last_log_id: last_log_id(raft),
-        leadership_transfer: true,
+        leadership_transfer_from: Some(lost),
     };
     let mut calls = FuturesUnordered::new();
     for (id, member) in members.nodes() {
@@ -155,7 +155,7 @@ async fn ask(
     peers: Arc<Peers>,
     id: RaftId,
     member: MemberAddr,
-    request: VoteRequest,
+    request: raft::VoteRequest<Types>,
 ) -> Option<RaftId> {
     let limit = RPCOption::new(Duration::from_millis(peers.settings.timing.heartbeat_ms));
     let mut link = Network(peers).new_client(id, &member).await;

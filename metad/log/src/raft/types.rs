@@ -1,5 +1,5 @@
-//! openraft's generic types as this crate uses them, and their encoding between members. Messages
-//! are openraft's own structs, so a change in them needs a new message version.
+//! openraft's generic types as this crate uses them, and their encoding between members. Most
+//! messages are openraft's own structs. If an update changes one, we keep its old layout.
 
 use bytes::Bytes;
 use seamlog_grpc::RaftMessage;
@@ -56,8 +56,38 @@ pub type Snapshot = openraft::type_config::alias::SnapshotOf<Types, Bytes>;
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<Types>;
 /// A follower's answer to one append: how far its log matches, or a conflict or a higher vote.
 pub type AppendResult = openraft::raft::StreamAppendResult<Types>;
-pub type VoteRequest = openraft::raft::VoteRequest<Types>;
 pub type VoteResponse = openraft::raft::VoteResponse<Types>;
+
+/// A request for a vote or a pre-vote, in the layout that every release sends.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct VoteRequest {
+    pub vote: Vote,
+    pub last_log_id: Option<LogId>,
+    /// The voter ignores the lease of its leader.
+    pub leadership_transfer: bool,
+}
+
+impl From<openraft::raft::VoteRequest<Types>> for VoteRequest {
+    fn from(request: openraft::raft::VoteRequest<Types>) -> Self {
+        VoteRequest {
+            vote: request.vote,
+            last_log_id: request.last_log_id,
+            leadership_transfer: request.leadership_transfer_from.is_some(),
+        }
+    }
+}
+
+impl VoteRequest {
+    /// Returns the request for a voter that holds the vote `own`. openraft ignores only the lease
+    /// of the leader that a transfer names. No read relies on a lease, so we name the voter's.
+    pub fn for_voter(self, own: Vote) -> openraft::raft::VoteRequest<Types> {
+        openraft::raft::VoteRequest {
+            vote: self.vote,
+            last_log_id: self.last_log_id,
+            leadership_transfer_from: self.leadership_transfer.then_some(own),
+        }
+    }
+}
 
 /// Encodes a message to another member.
 pub fn encode(value: &impl Serialize) -> RaftMessage {

@@ -2,6 +2,7 @@
 
 use super::{Backend, Cluster, PATIENCE, others, until};
 use metad_log::{MetaLog, ProposeError};
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -62,9 +63,9 @@ pub async fn followers_refuse(cluster: Cluster<impl Backend>) {
         let knows_leader = || log.leadership().borrow().leader.is_some();
         until("the follower knows the leader", knows_leader).await;
         let error = log.propose("refused".into()).await.unwrap_err();
-        assert!(matches!(error, ProposeError::NotLeader { leader: Some(_) }));
+        assert_matches!(error, ProposeError::NotLeader { leader: Some(_) });
         let error = log.barrier().await.unwrap_err();
-        assert!(matches!(error, ProposeError::NotLeader { .. }));
+        assert_matches!(error, ProposeError::NotLeader { .. });
     }
     cluster.commit_everywhere("last").await;
     assert!(!cluster.state(leader).contains("refused"));

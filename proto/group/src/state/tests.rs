@@ -7,6 +7,7 @@ use crate::entry::{Action, GroupEntry, MemberId, Subscription, Writer};
 use crate::kafka::{KafkaChange, KafkaMember, MAX_ROUND_BYTES, RangeCommit, Round, TopicCommits};
 use crate::replay::{LogRecord, Replay};
 use seamlog_wire::{Offset, TopicId};
+use std::assert_matches;
 
 fn apply(group: &mut Group, entry: &GroupEntry) -> ApplyOutcome {
     let bytes = entry.encode();
@@ -191,11 +192,11 @@ fn a_commit_keeps_its_leader_epoch_until_the_next_one() {
 fn a_full_group_refuses_more_but_takes_replacements() {
     let (mut group, writer) = new_group();
     let too_large = write(&mut group, writer, round(1, MAX_ROUND_BYTES));
-    assert!(matches!(too_large, Full(_)));
+    assert_matches!(too_large, Full(_));
     let all = |bytes| commit_in(topic(1, 256), Some(1), &"m".repeat(bytes));
     assert_eq!(write(&mut group, writer, all(4096)), Applied);
     assert_eq!(write(&mut group, writer, all(4096)), Applied);
-    assert!(matches!(write(&mut group, writer, all(4097)), Full(_)));
+    assert_matches!(write(&mut group, writer, all(4097)), Full(_));
 }
 
 #[test]
@@ -268,5 +269,5 @@ fn an_operator_evicts_only_a_member_that_stays_silent_for_its_session() {
     apply(&mut group, &native(Action::Heartbeat));
     assert_eq!(after(8_000).evictions(&group), []);
     let answer = GroupAnswer::unless_idle(&group, None, Some(after(8_000)));
-    assert!(matches!(answer, Some(GroupAnswer::InUse { .. })));
+    assert_matches!(answer, Some(GroupAnswer::InUse { .. }));
 }

@@ -6,6 +6,7 @@ use crate::format::{BLOCK_BYTES, HEADER_BYTES};
 use crate::pool::file_name;
 use crate::sim::SimDisk;
 use crate::{Entry, Lsn, OpenError};
+use std::assert_matches;
 
 /// A bit in the body of a file's second group.
 const SECOND_GROUP_BIT: u64 = (2 * BLOCK_BYTES + HEADER_BYTES as u64 + 50) * 8;
@@ -213,7 +214,7 @@ fn a_file_of_a_later_version_is_newer_and_not_corrupt() {
     crate::whole::replace(&disk, &file_name(2), &[&bytes]).unwrap();
     let before = disk.operations();
     let error = open(&disk, &small_config()).err();
-    assert!(matches!(error, Some(OpenError::Newer { version: 9, .. })));
+    assert_matches!(error, Some(OpenError::Newer { version: 9, .. }));
     assert_eq!(disk.operations(), before, "a failed open changes nothing");
 }
 

@@ -44,7 +44,7 @@ fn send_frame(stream: &mut SendStream, frame: Frame<Bytes>) -> Result<(), StdErr
         Some(data) => CallPart::Data(data),
         None => CallPart::Headers(headers),
     };
-    Ok(stream.send(postcard::to_allocvec(&part)?.into())?)
+    Ok(stream.send(postcard::to_vec(&part)?.into())?)
 }
 
 fn decode_frame(message: &Bytes) -> Result<Frame<Bytes>, StdError> {

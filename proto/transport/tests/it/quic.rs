@@ -6,6 +6,7 @@ use quinn::crypto::rustls::QuicClientConfig;
 use seamlog_transport::quic::{self, Acceptor, ConnectError, QuicConfig, peer_principal};
 use seamlog_transport::stream::{StreamError, open_bi, open_uni};
 use seamlog_transport::{Role, TlsMaterial};
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -152,7 +153,7 @@ async fn a_client_does_not_trust_any_server() {
     let suspicious =
         quic::client_endpoint(&TlsMaterial::load_untrusted(&foreign_ca).unwrap(), &config).unwrap();
     let unknown = dial(&suspicious, &server.endpoint, "segd-1").await;
-    assert!(matches!(unknown, Err(ConnectError::Handshake { .. })));
+    assert_matches!(unknown, Err(ConnectError::Handshake { .. }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -10,6 +10,7 @@ use seamlog_transport::stream::{
 };
 use seamlog_wire::frame::Frame;
 use seamlog_wire::msg::ToSegd;
+use std::assert_matches;
 
 const WINDOW: u64 = 64 << 10;
 
@@ -152,7 +153,7 @@ async fn senders_learn_that_the_peer_stopped() {
     assert_eq!(waited.unwrap().unwrap_err(), stopped);
     assert_eq!(idle.send(append(1, 1)).await.unwrap_err(), stopped);
     let tried = idle.try_send(append(1, 1));
-    assert!(matches!(tried, Err(TrySendError::Stream(error)) if error == stopped));
+    assert_matches!(tried, Err(TrySendError::Stream(error)) if error == stopped);
     assert_eq!(soon("finish fails", busy.finish()).await, Err(stopped));
 }
 

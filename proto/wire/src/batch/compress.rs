@@ -225,3 +225,27 @@ fn read_zstd(section: &[u8], max_bytes: usize) -> Result<Vec<u8>, BatchError> {
         room = (room + 1024).saturating_mul(4).min(max_bytes);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A compaction fails unless all its nodes write the same bytes, also during a rolling upgrade.
+    #[test]
+    fn each_codec_writes_the_bytes_of_release_0_3() -> Result<(), BatchError> {
+        let text = String::from_iter((0..30_000_u64).map(|n| format!("{} ", n * n % 9_973)));
+        for (codec, checksum) in [
+            (Codec::Gzip, 0x4b9f_670c),
+            (Codec::Snappy, 0xdc8c_480b),
+            (Codec::Lz4, 0x2045_3aad),
+            (Codec::Zstd, 0x37db_bc1a),
+        ] {
+            let mut out = Vec::new();
+            for len in [3_000, 30_000, 100_000] {
+                out = codec.compress(&text.as_bytes()[..len], out)?;
+            }
+            assert_eq!(crc32c::crc32c(&out), checksum, "{codec}");
+        }
+        Ok(())
+    }
+}

@@ -24,6 +24,8 @@ pub(super) fn compress_into(records: &[u8], out: Vec<u8>) -> Result<Vec<u8>, Bat
         .block_mode(BlockMode::Independent);
     let mut encoder = FrameEncoder::with_frame_info(info, out);
     encoder.write_all(records).map_err(lz4_error)?;
+    // Without this flush, the header of a short frame would gain the size of the content.
+    encoder.flush().map_err(lz4_error)?;
     encoder.finish().map_err(lz4_error)
 }
 

@@ -54,7 +54,7 @@ impl Commits {
         let mut all = self
             .records
             .values()
-            .flat_map(|it| it.chunks_exact(RECORD_BYTES));
+            .flat_map(|it| it.as_chunks::<RECORD_BYTES>().0);
         all.any(|record| record.starts_with(&wanted))
     }
 
@@ -82,9 +82,10 @@ impl Commits {
 
     /// Forgets the commits from before `unix_ms`.
     pub fn forget_before(&mut self, unix_ms: i64) {
-        let is_old = |record: &&[u8]| record[INSTANCE_BYTES..] < minute_of(unix_ms)[..];
+        let is_old =
+            |record: &&[u8; RECORD_BYTES]| record[INSTANCE_BYTES..] < minute_of(unix_ms)[..];
         for own in self.records.values_mut() {
-            if let old @ 1.. = own.chunks_exact(RECORD_BYTES).take_while(is_old).count() {
+            if let old @ 1.. = own.as_chunks().0.iter().take_while(is_old).count() {
                 *own = Bytes::copy_from_slice(&own[old * RECORD_BYTES..]);
             }
         }

@@ -7,6 +7,7 @@ use seamlog_wire::meta::NodeState;
 use seamlog_wire::msg::FromSegd;
 use seamlog_wire::table::REMEMBERED_ROUTER_BATCHES;
 use seamlog_wire::{Certainty, ErrorCode, SegmentId};
+use std::assert_matches;
 
 const HOUR_US: u64 = 3_600_000_000;
 /// The upstream to the first segment.
@@ -59,7 +60,7 @@ impl World {
 
     fn hear_moved(&mut self, up: UpstreamId) {
         assert_eq!(self.hear(up), Some(FromSegd::AppendOpened));
-        assert!(matches!(self.hear(up), Some(FromSegd::Moved { .. })));
+        assert_matches!(self.hear(up), Some(FromSegd::Moved { .. }));
     }
 
     /// The first primary commits `appends` appends, and the router receives their acks.

@@ -7,6 +7,7 @@ use seamlog_wire::bucket::Object;
 use seamlog_wire::meta::{MetaItem, NodeState};
 use seamlog_wire::msg::FromSegd;
 use seamlog_wire::{ErrorCode, Machine, NodeId, Offset, WireError};
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 /// Follows the range from offset 2 while each stream `breaks` or else stays silent. Returns the
@@ -149,5 +150,5 @@ fn a_node_that_waits_for_the_bucket_is_not_left_and_the_next_gets_its_chance() {
         assert_eq!(step(&mut tail, now_us, waiting, &chains), []);
     }
     let effects = step(&mut tail, 20_000_000, Input::Broken { stream }, &chains);
-    assert!(matches!(effects[..], [_, Effect::Open { node: next, .. }] if next != node));
+    assert_matches!(effects[..], [_, Effect::Open { node: next, .. }] if next != node);
 }

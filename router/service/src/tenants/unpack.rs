@@ -88,6 +88,7 @@ fn within<T>(
 mod tests {
     use super::*;
     use seamlog_wire::batch::{self, BatchBuilder, Compression};
+    use std::assert_matches;
 
     #[test]
     fn only_a_limit_that_the_room_has_lowered_makes_the_client_try_later() {
@@ -105,9 +106,9 @@ mod tests {
         };
         use UnpackError::{Invalid, TryLater};
         assert!(verify(20_000, 30_000, 30_000).is_ok());
-        assert!(matches!(verify(5_000, 30_000, 30_000), Err(TryLater(_))));
-        assert!(matches!(verify(20_000, 5_000, 30_000), Err(Invalid(_))));
-        assert!(matches!(verify(20_000, 30_000, 5_000), Err(Invalid(_))));
+        assert_matches!(verify(5_000, 30_000, 30_000), Err(TryLater(_)));
+        assert_matches!(verify(20_000, 5_000, 30_000), Err(Invalid(_)));
+        assert_matches!(verify(20_000, 30_000, 5_000), Err(Invalid(_)));
     }
 
     #[test]

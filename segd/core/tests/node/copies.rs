@@ -3,6 +3,7 @@
 use crate::rig::*;
 use seamlog_wire::copies::{CopyOrder, CopyState, Digest};
 use segd_core::io::{ClosedCopy, StoredCopy};
+use std::assert_matches;
 
 const DECISION: Decision = Decision {
     end: END,
@@ -137,16 +138,16 @@ fn a_closed_copy_answers_table_requests_and_late_agents() {
         [Peer::Decided { decision: DECISION }]
     );
     let out = rig.receive(4, NEW, Peer::TableRequest { prior: OLD });
-    assert!(matches!(out.0[..], [Effect::ReadFooter { segment: OLD }]));
+    assert_matches!(out.0[..], [Effect::ReadFooter { segment: OLD }]);
     let answers = rig.input(footer()).sent_to(4);
-    assert!(matches!(
+    assert_matches!(
         answers[..],
         [Peer::Table {
             prior: OLD,
             end: END,
             ..
         }]
-    ));
+    );
 }
 
 #[test]
@@ -167,7 +168,7 @@ fn a_closed_copy_counts_when_an_older_metad_recovers_its_segment() {
     );
     rig.input(footer());
     let answers = rig.sync().sent_to(1);
-    assert!(matches!(answers[..], [Peer::Promised { tail, .. }] if tail.durable_end == END));
+    assert_matches!(answers[..], [Peer::Promised { tail, .. }] if tail.durable_end == END);
 
     let state = sealed(START, END, RECOVERY_CANDIDATE);
     assert!(
@@ -297,7 +298,7 @@ fn a_copy_with_a_wrong_digest_serves_nobody_until_it_is_replaced() {
         segment: OLD,
         found: Digest(9),
     });
-    assert!(matches!(out.0[..], [Effect::Publish { serves: false, .. }]));
+    assert_matches!(out.0[..], [Effect::Publish { serves: false, .. }]);
     assert!(!serves(rig.see([held_by([1, 2, 4], 2)])));
     repaired.closed.as_mut().unwrap().digest = Digest(10);
     assert!(serves(rig.input(changed(repaired))));

@@ -7,6 +7,7 @@ use seamlog_wire::identity::Lineage;
 use seamlog_wire::meta::{NodeState, NodeView};
 use seamlog_wire::msg::SealEntry;
 use segd_core::table::ProducerTable;
+use std::assert_matches;
 
 const CANNOT_ANSWER: Peer = Peer::CannotAnswer { epoch: EPOCH };
 const BY_LOSS: BeginRight = BeginRight::Loss(EPOCH);
@@ -61,7 +62,7 @@ fn an_agent_reports_when_too_few_replicas_can_answer() {
 fn after_an_accepted_loss_the_agent_decides_without_a_quorum() {
     let mut rig = Rig::new(vec![on_disk(END, None)]);
     let sent = rig.see([recovering(true)]).sent_to(3);
-    assert!(matches!(sent[..], [Peer::Fence { loss_accepted, .. }] if loss_accepted));
+    assert_matches!(sent[..], [Peer::Fence { loss_accepted, .. }] if loss_accepted);
     rig.receive(1, OLD, CANNOT_ANSWER);
     let reports = rig.receive(3, OLD, CANNOT_ANSWER).reports();
     let [Report::Recovered { end, next, .. }] = reports[..] else {
@@ -186,14 +187,14 @@ fn a_new_lineage_ends_a_head_where_it_was_decided_but_with_its_own_successor() {
         []
     );
     let reports = rig.receive(3, OLD, Peer::CannotAnswer { epoch }).reports();
-    assert!(matches!(
+    assert_matches!(
         reports[..],
         [Report::Recovered {
             end: END,
             next: RECOVERY_CANDIDATE,
             ..
         }]
-    ));
+    );
 }
 
 #[test]
@@ -221,8 +222,8 @@ fn a_new_lineage_gives_up_a_quorum_of_silent_replicas_only_if_they_are_dead() {
         })
     };
     rig.update(false, vec![dead(1), dead(3)]);
-    assert!(matches!(
+    assert_matches!(
         rig.wait_seconds(10).reports()[0],
         Report::Recovered { end: END, .. }
-    ));
+    );
 }

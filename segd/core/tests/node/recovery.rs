@@ -3,6 +3,7 @@
 use crate::rig::*;
 use seamlog_wire::batch::{BatchBuilder, Compression, stamped};
 use seamlog_wire::msg::ReplicaTail;
+use std::assert_matches;
 
 /// While fetched records waited for the agent's disk, every message made it fetch them again.
 #[test]
@@ -18,7 +19,7 @@ fn an_agent_does_not_fetch_records_again_that_it_is_still_writing() {
     };
     let promised = || Peer::Promised { epoch: EPOCH, tail };
     let sent = rig.receive(3, OLD, promised()).sent_to(3);
-    assert!(matches!(sent[..], [Peer::RecoveryFetch { .. }]));
+    assert_matches!(sent[..], [Peer::RecoveryFetch { .. }]);
 
     let mut batch = BatchBuilder::new(Compression::None, None);
     for _ in START.0..END.0 {
@@ -85,12 +86,12 @@ fn after_a_restart_of_the_primary_the_longest_live_replica_sets_the_end() {
         assert_eq!(rig.receive(1, OLD, promised(START)).reports(), []);
         if third_answers {
             let sent = rig.receive(3, OLD, promised(END)).sent_to(3);
-            assert!(matches!(sent[..], [Peer::RecoveryFetch { .. }]));
+            assert_matches!(sent[..], [Peer::RecoveryFetch { .. }]);
         } else {
-            assert!(matches!(
+            assert_matches!(
                 rig.wait_seconds(1).reports()[0],
                 Report::Recovered { end: START, .. }
-            ));
+            );
         }
     }
 }

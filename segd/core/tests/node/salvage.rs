@@ -4,6 +4,7 @@ use crate::rig::*;
 use seamlog_wire::batch;
 use seamlog_wire::msg::ReplicaTail;
 use segd_core::node::RestoredReplica;
+use std::assert_matches;
 
 const TAIL: ReplicaTail = ReplicaTail {
     start: Some(START),
@@ -55,7 +56,7 @@ fn a_corrupt_agent_ends_the_segment_with_one_sound_replica() {
     let reports = rig
         .receive(1, OLD, Peer::Promised { epoch, tail })
         .reports();
-    assert!(matches!(reports[..], [Report::Recovered { end: END, .. }]));
+    assert_matches!(reports[..], [Report::Recovered { end: END, .. }]);
 }
 
 #[test]
@@ -64,7 +65,7 @@ fn records_that_only_corrupt_replicas_have_are_copied_before_the_report() {
     let payload = batch::gap(START, START.until(END)).unwrap();
     assert_eq!(rig.receive_with(3, OLD, data(END), payload).reports(), []);
     let reports = rig.sync().reports();
-    assert!(matches!(reports[..], [Report::Recovered { end: END, .. }]));
+    assert_matches!(reports[..], [Report::Recovered { end: END, .. }]);
     assert_eq!(rig.replica(OLD).durable_end(), END);
 }
 
@@ -73,7 +74,7 @@ fn a_batch_that_nobody_can_read_leaves_the_range_stuck() {
     let mut rig = fetching_from_node_3();
     assert_eq!(rig.receive(3, OLD, data(START)).reports(), []);
     let reports = rig.wait_seconds(1).reports();
-    assert!(matches!(reports[..], [Report::Undecidable { .. }, ..]));
+    assert_matches!(reports[..], [Report::Undecidable { .. }, ..]);
 }
 
 #[test]
@@ -107,6 +108,6 @@ fn beside_a_silent_replica_the_agent_names_only_those_that_do_not_know_their_end
         let reports = rig
             .receive(1, OLD, Peer::Promised { epoch, tail })
             .reports();
-        assert!(matches!(reports[..], [Report::Recovered { end: END, .. }]));
+        assert_matches!(reports[..], [Report::Recovered { end: END, .. }]);
     }
 }

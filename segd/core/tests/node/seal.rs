@@ -3,6 +3,7 @@
 use crate::rig::*;
 use seamlog_wire::TraceContext;
 use segd_core::primary::Phase;
+use std::assert_matches;
 
 /// Makes [`NEW`] ready with node 4 as its primary. Returns the effects of that node's `Pong`.
 fn prepare_successor(rig: &mut Rig) -> Effects {
@@ -22,18 +23,18 @@ fn before_a_roll() -> Rig {
 fn a_seal_entry_shares_the_last_batchs_journal_write() {
     let mut rig = before_a_roll();
     let first = rig.append(0, 1000);
-    assert!(matches!(first.writes(OLD)[..], [[Write::Records { .. }]]));
+    assert_matches!(first.writes(OLD)[..], [[Write::Records { .. }]]);
 
     let last = rig.append(1, SEGMENT_BYTES);
-    assert!(matches!(
+    assert_matches!(
         last.writes(OLD)[..],
         [[Write::Records { .. }, Write::Seal(_)]]
-    ));
+    );
     for follower in [1, 3] {
         assert_eq!(last.replicated_to(follower), [(1..2, true)]);
     }
     let sent = last.sent_to(4);
-    assert!(matches!(sent[..], [Peer::Begin { end: Offset(2), .. }]));
+    assert_matches!(sent[..], [Peer::Begin { end: Offset(2), .. }]);
 }
 
 /// A client that asked for the range's end right after an ack could get an end below its record.
@@ -43,7 +44,7 @@ fn a_record_is_published_before_it_is_acked() {
     rig.append(0, 1000);
     rig.sync();
     let out = rig.receive(1, OLD, stored(1));
-    assert!(matches!(out.0[0], Effect::Publish { committed, .. } if committed == Offset(1)));
+    assert_matches!(out.0[0], Effect::Publish { committed, .. } if committed == Offset(1));
     assert_eq!(out.acked_streams(), [1]);
 }
 
@@ -103,7 +104,7 @@ fn an_unconfirmed_seal_entry_is_reported_as_a_stall() {
     let mut view = old(AS_PRIMARY, open(Offset(0)));
     view.roll_requested = 1;
     rig.see([view]);
-    assert!(matches!(rig.primary(OLD).phase(), Phase::Switched(_)));
+    assert_matches!(rig.primary(OLD).phase(), Phase::Switched(_));
     let reports = rig.wait_seconds(10).reports();
     assert!(reports.contains(&Report::Stalled { segment: OLD }));
 }
@@ -115,7 +116,7 @@ fn a_switched_primary_acks_the_records_that_a_recovery_kept() {
     let mut rig = before_a_roll();
     rig.append(0, 1000);
     rig.append(1, SEGMENT_BYTES);
-    assert!(matches!(rig.primary(OLD).phase(), Phase::Switched(_)));
+    assert_matches!(rig.primary(OLD).phase(), Phase::Switched(_));
     let view = old(AS_PRIMARY, sealed(Offset(0), Offset(2), NEW));
     let out = rig.update(false, vec![MetaItem::from(view)]);
     assert_eq!(out.acked_streams(), [1, 1]);
@@ -138,10 +139,7 @@ fn moved_does_not_count_held_appends_as_accepted() {
     let first_held = first_held.unwrap();
     assert!(rig.append(first_held + 1, 1000).replies().is_empty());
     let third = rig.append(first_held + 2, 1000);
-    assert!(matches!(
-        third.replies()[..],
-        [FromSegd::AppendError { .. }]
-    ));
+    assert_matches!(third.replies()[..], [FromSegd::AppendError { .. }]);
 
     let moved = FromSegd::Moved {
         next: NEW,

@@ -2,6 +2,7 @@
 
 use crate::rig::*;
 use seamlog_wire::copies::{CopyOrder, CopyState};
+use std::assert_matches;
 
 #[test]
 fn an_old_image_answers_no_recovery_before_or_after_its_verdict() {
@@ -22,14 +23,14 @@ fn a_former_disk_answers_for_its_open_replicas() {
     rig.admit(NEW, OLD);
     rig.receive(1, OLD, FENCE);
     let answers = rig.sync().sent_to(1);
-    assert!(matches!(answers[..], [Peer::Promised { tail, .. }] if tail.durable_end == END));
+    assert_matches!(answers[..], [Peer::Promised { tail, .. }] if tail.durable_end == END);
 }
 
 #[test]
 fn a_complete_segment_is_served_before_the_verdict_and_survives_it() {
     let mut rig = Rig::start(NodeSettings::default(), None, vec![on_disk(END, Some(NEW))]);
     let out = rig.see([old(AS_FOLLOWER, sealed(START, END, NEW))]);
-    assert!(matches!(out.0[..], [Effect::Publish { serves: true, .. }]));
+    assert_matches!(out.0[..], [Effect::Publish { serves: true, .. }]);
     rig.admit(NEW, NEW);
     assert_eq!(rig.replica(OLD).complete(), Some((START, END)));
 }

@@ -4,6 +4,7 @@ use crate::rig::*;
 use seamlog_wire::meta::SegmentState::{Planned, Ready, Reclaimed, Reclaiming, Trimmed};
 use seamlog_wire::meta::{NodeState, NodeView, TopicView};
 use segd_core::replica::RestoredState;
+use std::assert_matches;
 
 /// Returns the snapshot item which says that all segment ids below `next` have been used.
 fn ids_below(next: u64) -> MetaItem {
@@ -142,7 +143,7 @@ fn a_trim_is_announced_to_readers_then_carried_out_then_reported() {
         log_start: END,
     };
     let out = rig.see([old(AS_FOLLOWER, trimmed)]);
-    assert!(matches!(out.0[0], Effect::LogStart { range, start: END } if range == RangeId(1)));
+    assert_matches!(out.0[0], Effect::LogStart { range, start: END } if range == RangeId(1));
     assert_eq!(forgotten(&out.0[1]), Some((OLD, Some(END))));
     let segment = OLD;
     let node = ME;

@@ -3,6 +3,7 @@
 use crate::rig::{Cluster, TOPIC, assert_contains, eventually, soon};
 use seamlog::unstable::TopicConfig;
 use seamlog::{ConsumeError, ErrorCode, ReadFrom, Record};
+use std::assert_matches;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_outlive_their_topic() {
@@ -15,10 +16,7 @@ async fn clients_outlive_their_topic() {
     let mut away = old.follow(ReadFrom::Earliest).await;
     let not_begun = old.follow(ReadFrom::Last(1)).await;
     for consumer in [&mut waiting, &mut away] {
-        assert!(matches!(
-            soon("a record", consumer.next()).await,
-            Some(Ok(_))
-        ));
+        assert_matches!(soon("a record", consumer.next()).await, Some(Ok(_)));
     }
     away.pause(0).expect("paused");
 

@@ -3,6 +3,7 @@
 use crate::rig::{Cluster, TOPIC, assert_contains, eventually, soon};
 use seamlog::unstable::TopicConfig;
 use seamlog::{ConsumeError, Offset, ReadFrom, Record};
+use std::assert_matches;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -57,7 +58,7 @@ async fn a_floor_inside_a_batch_of_the_head_survives_a_restart() {
         eventually("the floor", shows_floor).await;
         let mut below = topic.follow(ReadFrom::Offset(Offset(1))).await;
         let told = soon("an error", below.next()).await;
-        assert!(matches!(told, Some(Err(ConsumeError::Trimmed { start, .. })) if start.0 == 4));
+        assert_matches!(told, Some(Err(ConsumeError::Trimmed { start, .. })) if start.0 == 4);
         for mut consumer in [below, topic.follow(ReadFrom::Earliest).await] {
             let record = soon("a record", consumer.next()).await.expect("no end");
             assert_eq!(record.expect("no error").offset, Offset(4));

@@ -2,6 +2,7 @@
 
 use crate::rig::{Background, Cluster, SMALL, array, soon, until};
 use seamlog::{Client, ClientConfig, ConsumeError, ErrorCode};
+use std::assert_matches;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -39,7 +40,7 @@ async fn a_member_erases_no_hidden_commits_sets_no_expiry_and_ends_with_its_acl(
     let mut member = member().build().await.expect("it may join");
     cluster.seam("acl remove --principal User:CN=orders --operation read --group both");
     let end = soon("the member's end", member.next()).await;
-    assert!(matches!(end, Some(Err(ConsumeError::NotAuthorized(_)))));
+    assert_matches!(end, Some(Err(ConsumeError::NotAuthorized(_))));
 }
 
 #[test]

@@ -13,6 +13,7 @@ use seamlog_wire::meta::SegmentState;
 use seamlog_wire::space::SpaceLevel;
 use seamlog_wire::topic::{AlterTopic, BucketMode, TopicConfig};
 use seamlog_wire::units::FOREVER_MS;
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 const LOCAL_AGE_MS: u64 = 30_000;
@@ -366,10 +367,7 @@ fn without_the_bucket_a_topic_comes_home_if_it_fits() {
 
     (1..=4).for_each(|node| fleet.disk(node).bytes = None);
     fleet.run(500);
-    assert!(matches!(
-        fleet.set_bucket(BucketMode::Off, 0),
-        Answer::Topic(_)
-    ));
+    assert_matches!(fleet.set_bucket(BucketMode::Off, 0), Answer::Topic(_));
     fleet.until(30_000, |it| {
         it.sealed().iter().all(|view| view.object.is_none())
     });

@@ -8,6 +8,7 @@ use seamlog_wire::copies::CopyState;
 use seamlog_wire::health::CheckAnswer::{self, *};
 use seamlog_wire::health::CheckFor::{self, *};
 use seamlog_wire::{Incarnation, NodeId, SegmentId};
+use std::assert_matches;
 
 fn reserve(node: u32, purpose: CheckFor) -> AdminChange {
     AdminChange::CheckNode {
@@ -32,8 +33,8 @@ fn of_two_operators_who_reserve_holders_of_one_segment_only_one_hears_yes() {
     let replies = [1, 2].map(|node| fleet.rig.admin(reserve(node, QuickWipe)));
     fleet.rig.settle();
     let [first, second] = replies.map(|reply| fleet.rig.answer(reply));
-    assert!(matches!(first, Answer::Checked(check) if check.answer == Yes));
-    assert!(matches!(second, Answer::Failed(why) if why.retryable));
+    assert_matches!(first, Answer::Checked(check) if check.answer == Yes);
+    assert_matches!(second, Answer::Failed(why) if why.retryable);
     assert_eq!(answers(&fleet, 2), [No, No]);
 
     fleet.rig.new_leader();

@@ -6,6 +6,7 @@ use metad_core::{Answer, Command, Departure, FormatLevel, Meta, Refusal};
 use seamlog_wire::NodeId;
 use seamlog_wire::admin::AdminChange;
 use seamlog_wire::health::HealthState::Healthy;
+use std::assert_matches;
 
 fn is_gone(fleet: &Fleet, node: u32) -> bool {
     fleet.rig.meta.node(NodeId(node)).is_none()
@@ -48,8 +49,8 @@ fn a_dead_node_is_removed_without_waiting_for_it() {
 fn a_removal_that_would_leave_too_few_nodes_is_refused() {
     let mut fleet = Fleet::new(4, 3, 1);
     fleet.remove(1);
-    assert!(matches!(fleet.remove(2), Answer::Failed(why) if !why.retryable));
-    assert!(matches!(fleet.set_replicas(4), Answer::Failed(why) if !why.retryable));
+    assert_matches!(fleet.remove(2), Answer::Failed(why) if !why.retryable);
+    assert_matches!(fleet.set_replicas(4), Answer::Failed(why) if !why.retryable);
     fleet.rig.call(AdminChange::DrainNode {
         node: NodeId(1),
         drain: false,
@@ -171,7 +172,7 @@ fn a_removed_disk_stays_out_until_it_is_admitted() {
         may_join(&fleet, false),
         "a log replays as it did at level 2"
     );
-    assert!(matches!(fleet.rig.call(admit()), Answer::Failed(_)));
+    assert_matches!(fleet.rig.call(admit()), Answer::Failed(_));
 
     let number = seamlog_wire::codec::LEVEL_OF_0_2;
     let release = String::new();

@@ -9,6 +9,7 @@ use seamlog_wire::health::CheckFor::{self, QuickWipe, Stop};
 use seamlog_wire::health::HealthState::{self, Healing, Healthy, NeedsOperator};
 use seamlog_wire::space::SpaceLevel;
 use seamlog_wire::{Incarnation, NodeId};
+use std::assert_matches;
 
 fn reserve(fleet: &mut Fleet, node: u32, purpose: CheckFor) {
     let node = NodeId(node);
@@ -89,7 +90,7 @@ fn no_single_copy_goes_to_a_node_that_may_be_wiped() {
     fleet.run(1000);
     let config = fleet.rig.meta.topic_named("t").unwrap().config;
     let refused = fleet.rig.create("new", config);
-    assert!(matches!(refused, Answer::Failed(why) if why.detail.contains("nodes release")));
+    assert_matches!(refused, Answer::Failed(why) if why.detail.contains("nodes release"));
 }
 
 #[test]

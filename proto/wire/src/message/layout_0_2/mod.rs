@@ -100,7 +100,7 @@ macro_rules! primitives {
     ($($type:ty),*) => {$(
         impl Layout for $type {
             fn put(&self, out: &mut Vec<u8>) -> Option<()> {
-                *out = postcard::to_extend(self, std::mem::take(out)).expect("a Vec can grow");
+                postcard::to_extend(self, out).expect("a Vec can grow");
                 Some(())
             }
 

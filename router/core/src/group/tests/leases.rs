@@ -1,6 +1,7 @@
 //! Tests when a coordinator evicts a member, and what it writes before it answers.
 
 use super::*;
+use std::assert_matches;
 
 #[test]
 fn a_silent_member_is_evicted_at_its_session_timeout_and_no_sooner() {
@@ -28,10 +29,7 @@ fn a_member_of_another_router_stays_and_its_eviction_that_lands_late_is_ignored(
         world.pass(1, SESSION_MS * 2 / 3);
         world.now = world.now.after_ms(SESSION_MS);
         let eviction = world.plan(1).entries;
-        assert!(matches!(
-            eviction[..],
-            [GroupEntry::Membership(Change::Evict { .. })]
-        ));
+        assert_matches!(eviction[..], [GroupEntry::Membership(Change::Evict { .. })]);
         world.ask(0, heartbeat("a", first.epoch));
         world.append(1, eviction);
         assert_eq!(world.removals, []);

@@ -13,6 +13,7 @@ use seamlog_transport::{TlsMaterial, TlsPaths};
 use seamlog_wire::error::{Certainty, ErrorCode, WireError};
 use seamlog_wire::frame::Frame;
 use seamlog_wire::msg::{FromRouter, ToRouter};
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -107,7 +108,7 @@ impl RawClient {
         };
         let (writer, mut reader) = self.request(open).await;
         let answer = next_message(&mut reader).await;
-        assert!(matches!(answer, FromRouter::ProduceOpened { .. }));
+        assert_matches!(answer, FromRouter::ProduceOpened { .. });
         (writer, reader)
     }
 }
