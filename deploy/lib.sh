@@ -32,6 +32,15 @@ need() {
     has "$1" || die "$2 was installed but brought no $1"
 }
 
+# need_release NAME VERSION COMMAND...: stops unless the command prints this version or a later one.
+need_release() {
+    local have
+    have=$("${@:3}" 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n 1p) || true
+    printf '%s\n' "$2" "$have" | sort -CV ||
+        die "$1 is missing or too old: put $1 $2 or later first on your PATH, and start again"
+}
+need_go() { need_release Go 1.27 go version; }
+
 # Puts the Python of the system tests and the benchmarks first on the PATH.
 need_python() {
     local folder

@@ -35,7 +35,7 @@ jobs:
       # The tests need a later Python than this runner has.
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
 
       - run: PROGRAMS=target/release DIST=target/dist deploy/verify ship -k test_release
 

@@ -31,10 +31,6 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/setup
-      - uses: actions/setup-go@v6
-        with:
-          go-version: stable
-          cache: false
       - if: matrix.suites == 'ship' && !vars.SHIP_RUNNER
         run: |
           echo "::warning::The tests on the test bed did not run: set the variable SHIP_RUNNER."

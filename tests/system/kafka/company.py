@@ -200,7 +200,7 @@ def registry(name, settings):
     folder, port = installed("apicurio"), free_port()
     Path("config").mkdir(exist_ok=True)
     Path("config/application.properties").write_text(settings)
-    with Background(name, folder / "conda/bin/java", "-Xmx384m", "-XX:TieredStopAtLevel=1",
+    with Background(name, "java", "-Xmx384m", "-XX:TieredStopAtLevel=1",
                     "-Dquarkus.http.host=127.0.0.1", f"-Dquarkus.http.port={port}",
                     "-Dquarkus.management.host=127.0.0.1", "-Dquarkus.management.port=0",
                     "-jar", folder / "quarkus-run.jar") as server:

@@ -143,7 +143,7 @@ def check_the_registry(page, ids):
 
 def check_the_lag(page, start):
     page.type("seam access issue lag")
-    Path("collector.yaml").write_text(page.block("kafkametrics"))
+    Path("collector.yaml").write_text(page.block("kafka_metrics"))
     Path("prometheus.yml").write_text(page.block("scrape_configs"))
     address, query = f"127.0.0.1:{free_port()}", quote(page.block("max by"))
     collector = start(page.start("collector", "otelcol-contrib"))

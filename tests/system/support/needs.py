@@ -20,7 +20,7 @@ COMMANDS = {
     "curl": "need curl curl",
     "dpkg-dev": "need dpkg-shlibdeps dpkg-dev",
     "etcd": "need_etcd",
-    "go": 'has go || die "go is missing: install a current release of Go, and start again"',
+    "go": "need_go",
     "helm": "need_from_conda helm kubernetes-helm",
     "ip": "need ip iproute2",
     "jq": "need jq jq",
