@@ -9,7 +9,6 @@ use metad_rig::suite::{self, Backend, Cluster, Recorder};
 use rcgen::{
     BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, SanType,
 };
-use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -110,7 +109,7 @@ async fn with_mutual_tls() {
     // etcd refuses a member without a client certificate.
     cluster.backend.tls.as_mut().unwrap().client = None;
     let refused = cluster.backend.start(0, Recorder::default()).await;
-    assert_matches!(refused, Err(StartError::Unreachable(_)));
+    assert!(matches!(refused, Err(StartError::Unreachable(_))));
 }
 
 /// Several snapshots, each too large for one request, replace each other and are read back whole.
