@@ -54,7 +54,7 @@ pub use links::Direction;
 pub use logs::LogReader;
 pub use netns::enter_network;
 pub use overrides::SettingOverride;
-pub use process::{Process, ProcessState, Shutdown, daemonize, program_dir};
+pub use process::{Process, ProcessState, Shutdown, daemonize, program_dir, program_dir_of};
 pub use scale::{ScaleReport, ScaleTarget};
 pub use seam_ops::Progress;
 pub use signals::{ProcessEvent, Signal};

@@ -334,11 +334,10 @@ pub fn program_dir() -> Result<PathBuf> {
     }
 }
 
-/// Returns [`program_dir`] for this executable. Cargo 1.95 puts a test into `deps`, and Cargo 1.100
-/// into `build/PACKAGE/HASH/out`.
-pub(crate) fn program_dir_of(executable: &Path) -> &Path {
+/// Returns the directory of this executable, or that of its profile if it is a test, which Cargo
+/// puts into `build/PACKAGE/HASH/out`.
+pub fn program_dir_of(executable: &Path) -> &Path {
     match Vec::from_iter(executable.ancestors().skip(1))[..] {
-        [deps, profile, ..] if deps.ends_with("deps") => profile,
         [out, _, _, build, profile, ..] if out.ends_with("out") && build.ends_with("build") => {
             profile
         }

@@ -256,7 +256,6 @@ fn a_bucket_reaches_all_nodes_and_only_the_clusters_own_is_deleted() -> Result<(
 fn the_programs_are_found_in_both_layouts_of_cargo() {
     for (executable, dir) in [
         ("/t/debug/seam", "/t/debug"),
-        ("/t/debug/deps/cluster-45", "/t/debug"),
         ("/t/debug/build/tests/45/out/cluster-45", "/t/debug"),
         ("/opt/a/b/c/out/seam", "/opt/a/b/c/out"),
     ] {

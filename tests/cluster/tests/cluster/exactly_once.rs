@@ -22,7 +22,7 @@ struct Job<'c> {
 
 fn worker(cluster: &Cluster, index: usize) -> Background {
     let test = std::env::current_exe().expect("the test has a path");
-    let example = test.with_file_name("../examples/exactly_once_group");
+    let example = seam_lab::program_dir_of(&test).join("examples/exactly_once_group");
     Background::start(&mut cluster.program(example, &index.to_string()))
 }
 
