@@ -13,7 +13,7 @@ async fn replay_is_identical() {
     // Lines of random bytes, which do not compress.
     let mut file = vec![0; FILE_BYTES];
     SmallRng::seed_from_u64(50).fill_bytes(&mut file);
-    for line in file.chunks_exact_mut(120) {
+    for line in file.as_chunks_mut::<120>().0 {
         line[119] = b'\n';
     }
     std::fs::write(cluster.scratch().join("input"), &file).expect("written");

@@ -155,7 +155,7 @@ impl Members {
             "G1: {who:?} loses some of {before:?} without a release"
         );
         let after_percent = |percent: u64| sent_at + self.session_us * percent / 100;
-        let since = Some(member.steady.start).filter(|_| now < member.steady.end);
+        let since = (now < member.steady.end).then_some(member.steady.start);
         member.steady = since.unwrap_or(now)..after_percent(STEADY_PERCENT);
         let is_steady = sent_at >= member.steady.start + self.session_us * LOGGED_PERCENT / 100;
         let until = match (answer.is_logged, is_steady) {
