@@ -2,8 +2,8 @@
 //! system calls.
 //!
 //! `clock_gettime` and `getrandom` give all code, libraries included, simulated time and seeded
-//! randomness. `epoll_wait` and `write` let the simulator schedule unmodified tokio runtimes: a
-//! runtime calls the first when it is idle, and the second (on its eventfd) when it has new work.
+//! randomness. `epoll_wait` lets the simulator schedule unmodified tokio runtimes, because a runtime
+//! calls it when it is idle.
 
 #![allow(unsafe_code)] // Safe code cannot replace functions of the C library.
 
@@ -21,8 +21,6 @@ thread_local! {
     /// The number of seconds by which the running process's wall clock is ahead.
     pub static WALL_CLOCK_AHEAD_S: Cell<i64> = const { Cell::new(0) };
     pub static RANDOM: RefCell<SplitMix64> = const { RefCell::new(SplitMix64(0)) };
-    /// The eventfds of the runtimes that have new work, in the order in which they got it.
-    pub static WOKEN: RefCell<Vec<c_int>> = const { RefCell::new(Vec::new()) };
     /// The task that waits in [`idle`].
     static IDLE_WAITER: Cell<Option<Waker>> = const { Cell::new(None) };
     /// The timeout with which the running runtime tried to sleep; negative for none.
@@ -59,17 +57,6 @@ unsafe extern "C" fn epoll_wait(
         waiter.wake();
     }
     0
-}
-
-#[unsafe(no_mangle)]
-unsafe extern "C" fn write(fd: c_int, buffer: *const c_void, bytes: usize) -> isize {
-    // A simulation has no real files, so eight bytes to any other descriptor are a wake-up.
-    if CLOCK_US.get().is_none() || fd <= libc::STDERR_FILENO || bytes != 8 {
-        // SAFETY: the arguments are the caller's own.
-        return unsafe { libc::syscall(libc::SYS_write, fd, buffer, bytes) } as isize;
-    }
-    WOKEN.with_borrow_mut(|woken| woken.push(fd));
-    8
 }
 
 #[unsafe(no_mangle)]

@@ -1,13 +1,18 @@
 //! Starts, schedules, pauses and crashes the simulated processes.
 
-use super::libc_hooks::{CLOCK_US, WALL_CLOCK_AHEAD_S, WOKEN, idle};
+use super::libc_hooks::{CLOCK_US, WALL_CLOCK_AHEAD_S, idle};
 use super::{Cluster, Seen, now_us, with};
 use crate::world::plan::{Drift, Plan};
 use crate::world::process::Proc;
 use crate::world::rng::{Rng, lane};
 use seamlog_transport::memory::{CURRENT_HOST, PROBE};
 use std::any::Any;
+use std::collections::VecDeque;
+use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::task::{Context, Wake, Waker};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::LocalSet;
 
@@ -38,8 +43,8 @@ pub(super) struct Process {
     /// Holds the tasks that are not `Send`.
     local: LocalSet,
     runtime: Runtime,
-    /// Identifies the runtime in [`WOKEN`].
-    eventfd: i32,
+    /// Since the process last ran, a timer has become due or somebody has woken a local task.
+    woken: Arc<AtomicBool>,
     /// The true time of the start. The process's clock drifts from here on.
     started_us: u64,
 }
@@ -53,26 +58,60 @@ impl Process {
             .build();
         let runtime = runtime.expect("cannot create a runtime");
         CLOCK_US.set(callers_clock);
-        // Spawning wakes the runtime, which reveals its eventfd.
-        runtime.spawn(async {});
-        let eventfd = WOKEN.with_borrow(|woken| woken.last().copied());
         Rc::new(Process {
             local: LocalSet::new(),
             runtime,
-            eventfd: eventfd.expect("tokio wakes a runtime by writing to an eventfd"),
+            woken: Arc::default(),
             started_us: now_us(),
         })
+    }
+
+    /// A task that is `Send` and was woken from outside waits in the runtime's global queue.
+    fn has_work(&self) -> bool {
+        self.woken.load(Relaxed) || self.runtime.metrics().global_queue_depth() > 0
+    }
+
+    /// Runs all tasks that can run. Returns the milliseconds until the next timer, if there is one.
+    fn run(&self) -> Option<u64> {
+        let mut running = pin!(self.local.run_until(idle()));
+        let mut waker = None;
+        let sleep_ms = self.runtime.block_on(std::future::poll_fn(|context| {
+            let waker = waker.get_or_insert_with(|| {
+                Waker::from(Arc::new(LocalWaker {
+                    woken: self.woken.clone(),
+                    runtime: context.waker().clone(),
+                }))
+            });
+            running.as_mut().poll(&mut Context::from_waker(waker))
+        }));
+        self.woken.store(false, Relaxed);
+        sleep_ms
+    }
+}
+
+/// The waker of a process's local tasks. They keep it while the process is idle.
+struct LocalWaker {
+    woken: Arc<AtomicBool>,
+    runtime: Waker,
+}
+
+impl Wake for LocalWaker {
+    fn wake(self: Arc<Self>) {
+        self.woken.store(true, Relaxed);
+        self.runtime.wake_by_ref();
     }
 }
 
 impl Host {
     /// Makes the scheduler run this host's process, if it is up.
     fn wake(&self) {
-        WOKEN.with_borrow_mut(|woken| woken.extend(self.eventfd()));
+        if let Some(process) = &self.process {
+            process.woken.store(true, Relaxed);
+        }
     }
 
-    fn eventfd(&self) -> Option<i32> {
-        self.process.as_ref().map(|process| process.eventfd)
+    fn can_run(&self) -> bool {
+        !self.paused && self.process.as_ref().is_some_and(|it| it.has_work())
     }
 }
 
@@ -109,6 +148,7 @@ impl Cluster {
 
 /// Runs all processes that have work, until none has any left at the current time.
 pub(super) fn run_until_idle() {
+    let mut ready = VecDeque::new();
     loop {
         let crashed = with(|cluster| std::mem::take(&mut cluster.crashed));
         for process in crashed {
@@ -118,14 +158,18 @@ pub(super) fn run_until_idle() {
             seamlog_work::simulated::crash(|| drop(process));
         }
         with(Cluster::send_outbox);
-        let Some(eventfd) = WOKEN.with_borrow(|woken| woken.first().copied()) else {
+        with(|cluster| {
+            ready.retain(|&index: &usize| cluster.hosts[index].can_run());
+            for (index, host) in cluster.hosts.iter().enumerate() {
+                if host.can_run() && !ready.contains(&index) {
+                    ready.push_back(index);
+                }
+            }
+        });
+        let Some(index) = ready.pop_front() else {
             return;
         };
-        let is_woken = |host: &Host| host.eventfd() == Some(eventfd) && !host.paused;
-        if let Some(index) = with(|cluster| cluster.hosts.iter().position(is_woken)) {
-            run_host(index);
-        }
-        WOKEN.with_borrow_mut(|woken| woken.retain(|other| *other != eventfd));
+        run_host(index);
     }
 }
 
@@ -138,7 +182,7 @@ fn run_host(index: usize) {
     let uptime_us = drift.local_us(now_us() - process.started_us);
     CLOCK_US.set(Some(process.started_us + uptime_us));
     CURRENT_HOST.set(index);
-    let sleep_ms = process.local.block_on(&process.runtime, idle());
+    let sleep_ms = process.run();
     // tokio counts whole milliseconds since the runtime's start.
     let due_us = |ms| process.started_us + drift.true_us((uptime_us / 1_000 + ms) * 1_000);
     let timer_us = sleep_ms.map(due_us);
