@@ -11,15 +11,7 @@ pub(crate) fn return_free_memory_now() {
 
 /// Starts a thread that gives free memory back to the system once a second. mimalloc does that only
 /// as a side effect of other calls, so a process that falls idle would keep its peak.
-///
-/// Also turns transparent huge pages off. The kernel would fill the freed gaps again to make them.
 pub fn return_free_memory() {
-    #[cfg(target_os = "linux")]
-    #[allow(unsafe_code)] // The standard library lacks this call.
-    // SAFETY: the call takes only numbers. If it fails, the process merely keeps more memory.
-    unsafe {
-        libc::prctl(libc::PR_SET_THP_DISABLE, 1usize, 0usize, 0usize, 0usize);
-    }
     std::thread::spawn(|| {
         // mimalloc ignores the call from a thread that has never allocated.
         let _allocated = std::hint::black_box(Box::new(0u8));
@@ -28,4 +20,15 @@ pub fn return_free_memory() {
             mimalloc::collect(false);
         }
     });
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    /// Regression: with huge pages, hostile tenants took a router with 256 MiB to 289 MiB.
+    #[test]
+    fn the_allocator_turns_transparent_huge_pages_off() {
+        assert_eq!(mimalloc::option_get(mimalloc::sys::mi_option_allow_thp), 0);
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        assert!(!status.contains("THP_enabled:\t1"), "{status}");
+    }
 }
