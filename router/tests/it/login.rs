@@ -242,7 +242,7 @@ async fn no_connection_becomes_another_principal() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renewals_that_wait_for_a_key_stay_within_the_share_of_their_principal() {
     let provider = Provider::start().await;
-    // A few renewals fill this share, so even a busy machine sends them before the first gives up.
+    // The share has 1 MiB. The tokens alone fit into it, but not with the checks' copies.
     let world = provider.world(|it| it.limits.memory_bytes = 4 << 20).await;
     world.await_metric("oidc_keys", 1).await;
     let connection = log_in(&world, None, &provider.token("ann")).await;
@@ -250,12 +250,19 @@ async fn renewals_that_wait_for_a_key_stay_within_the_share_of_their_principal()
     let mut claims = provider.claims("ann", 60_000);
     claims["padding"] = "x".repeat(22 << 10).into();
     let token = Signer::new("unknown").sign(&claims);
-    let renewals = (0..40).map(|_| ask(&connection, ToRouter::Login { user: None }, &token));
+    let renewals = (0..25).map(|_| ask(&connection, ToRouter::Login { user: None }, &token));
     let is_overloaded = |answer: &Option<FromRouter>| match answer {
         Some(FromRouter::Error { error }) => error.code == ErrorCode::Overloaded,
         _ => false,
     };
-    assert!(join_all(renewals).await.iter().any(is_overloaded));
+    let answers = join_all(renewals).await;
+    // A router closes the connection instead if the share fills while tokens are still unread.
+    // If the packet with its reason is lost, the client sees a reset.
+    match connection.close_reason() {
+        None => assert!(answers.iter().any(is_overloaded), "{answers:?}"),
+        Some(ConnectionError::Reset) => {}
+        Some(_) => _ = expect_close(&connection, code::OVERLOADED).await,
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
