@@ -2,8 +2,8 @@
 //! system calls.
 //!
 //! `clock_gettime` and `getrandom` give all code, libraries included, simulated time and seeded
-//! randomness. `epoll_wait` lets the simulator schedule unmodified tokio runtimes, because a runtime
-//! calls it when it is idle.
+//! randomness. `epoll_wait` lets the simulator schedule unmodified tokio runtimes, because a
+//! runtime calls it when it is idle.
 
 #![allow(unsafe_code)] // Safe code cannot replace functions of the C library.
 
