@@ -30,10 +30,12 @@ pub async fn replace_lost_leaders(raft: Raft, peers: Arc<Peers>) {
     let mut metrics = raft.server_metrics();
     loop {
         let vote = metrics.borrow_and_update().vote;
+        // Each heartbeat changes the metrics, and the probe must remember that the leader answered.
+        let next_vote = metrics.wait_until(move |metrics| metrics.vote != vote);
         let follows = vote.committed && vote.leader_id.node_id != peers.identity.id();
         tokio::select! {
             biased;
-            changed = metrics.changed() => if changed.is_err() { return },
+            changed = next_vote => if changed.is_err() { return },
             () = keep_probing(&raft, &peers, vote), if follows => {}
             () = campaign_while_lost(&raft, &peers), if follows => {}
         }
