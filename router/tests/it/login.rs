@@ -242,7 +242,8 @@ async fn no_connection_becomes_another_principal() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renewals_that_wait_for_a_key_stay_within_the_share_of_their_principal() {
     let provider = Provider::start().await;
-    // The share has 1 MiB. The tokens alone fit into it, but not with the checks' copies.
+    // A principal's connections get 1 MiB. The router charges each 30 KB token twice, because its
+    // check holds a copy, so 25 renewals exceed that only if the router charges them.
     let world = provider.world(|it| it.limits.memory_bytes = 4 << 20).await;
     world.await_metric("oidc_keys", 1).await;
     let connection = log_in(&world, None, &provider.token("ann")).await;
@@ -256,8 +257,8 @@ async fn renewals_that_wait_for_a_key_stay_within_the_share_of_their_principal()
         _ => false,
     };
     let answers = join_all(renewals).await;
-    // A router closes the connection instead if the share fills while tokens are still unread.
-    // If the packet with its reason is lost, the client sees a reset.
+    // The router refuses a renewal, or closes the connection if it has not read all tokens yet.
+    // The client sees a reset if it misses the packet that closes the connection.
     match connection.close_reason() {
         None => assert!(answers.iter().any(is_overloaded), "{answers:?}"),
         Some(ConnectionError::Reset) => {}

@@ -43,7 +43,7 @@ pub(super) struct Process {
     /// Holds the tasks that are not `Send`.
     local: LocalSet,
     runtime: Runtime,
-    /// Since the process last ran, a timer has become due or somebody has woken a local task.
+    /// [`Host::wake`] and [`LocalWaker`] set this flag, and [`Process::run`] clears it.
     woken: Arc<AtomicBool>,
     /// The true time of the start. The process's clock drifts from here on.
     started_us: u64,
@@ -66,7 +66,8 @@ impl Process {
         })
     }
 
-    /// A task that is `Send` and was woken from outside waits in the runtime's global queue.
+    /// Returns whether a task can run. tokio puts a `Send` task that another process wakes into
+    /// the runtime's global queue, and does not set our flag.
     fn has_work(&self) -> bool {
         self.woken.load(Relaxed) || self.runtime.metrics().global_queue_depth() > 0
     }
@@ -89,7 +90,7 @@ impl Process {
     }
 }
 
-/// The waker of a process's local tasks. They keep it while the process is idle.
+/// The `LocalSet` calls this waker when one of its tasks wakes, also while the process is idle.
 struct LocalWaker {
     woken: Arc<AtomicBool>,
     runtime: Waker,
