@@ -188,7 +188,8 @@ pub struct SegdLimits {
     pub inventory_copies: usize,
     /// The most bytes per second that the node copies to itself for repairs and moves, and the most
     /// that it sends to all other nodes for theirs: at least 1024. With 0, they get what appends
-    /// leave.
+    /// leave. It also limits how fast the node verifies its copies before metad drops others,
+    /// unless `scrub_bytes_per_s` is higher.
     pub repair_bytes_per_s: u64,
     /// The number of segments that the node copies at once, from 1 to 256. They share the rate.
     pub repair_parallel: usize,
