@@ -6,6 +6,9 @@ script=$(realpath "$0")
 target=$(cd "$root" && realpath -ms "${CARGO_TARGET_DIR:-target}")
 bin=$target/release
 version=$(sed -n 's/^version = "\(.*\)"$/\1/p' "$root/Cargo.toml")
+# A release uses the libraries in this folder. The loader may prefer those of a newer compiler,
+# which belong to no package, and which the image's loader would not find.
+debian_libraries=/lib/$(uname -m)-linux-gnu
 
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }
