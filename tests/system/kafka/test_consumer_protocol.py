@@ -154,10 +154,10 @@ def test_the_tools_show_static_members_and_a_restart_moves_nothing(bootstrap):
             assert_shows(f"--delete --group {group}", "GroupNotEmptyException")
 
 
-def consumer(bootstrap, protocol):
+def consumer(bootstrap, protocol, **settings):
     return contextlib.closing(Consumer({
         "bootstrap.servers": bootstrap, "group.id": "g", "group.protocol": protocol,
-        "auto.offset.reset": "earliest", "log_level": 0}))
+        "auto.offset.reset": "earliest", "log_level": 0, **settings}))
 
 
 def next_of(member):
@@ -181,6 +181,29 @@ def test_only_an_empty_group_changes_its_protocol_and_it_keeps_its_offsets(clust
             admin = admin_client(cluster.bootstrap)
             described = admin.describe_consumer_groups(["g"])["g"].result(60)
             assert (described.type.name.lower(), len(described.members)) == (protocol, 1)
+
+
+def test_librdkafka_subscribes_again_after_it_has_left_during_a_revocation(cluster, capfd):
+    topic = new_topic(cluster.bootstrap, "left", 4)
+    with (consumer(cluster.bootstrap, "consumer", debug="cgrp", log_level=7) as member,
+          consumer(cluster.bootstrap, "consumer") as other):
+        def has_share(count):
+            assert [member.poll(0.1), other.poll(0.1)] == [None, None]
+            return len(member.assignment()) == count
+
+        def subscribe():
+            # With a callback, a revocation waits for the member's next poll.
+            member.subscribe([topic], on_assign=Consumer.incremental_assign,
+                             on_revoke=Consumer.incremental_unassign)
+
+        subscribe()
+        until("all partitions", lambda: has_share(4))
+        other.subscribe([topic])
+        until("a revocation", lambda: "delegating incremental revoke" in capfd.readouterr().err)
+        member.unsubscribe()
+        until("the leave", lambda: has_share(0) and len(other.assignment()) == 4)
+        subscribe()
+        until("half of the partitions", lambda: has_share(2))
 
 
 @pytest.mark.short

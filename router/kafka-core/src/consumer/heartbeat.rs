@@ -143,9 +143,12 @@ fn action_of(request: &ConsumerGroupHeartbeatRequest) -> Result<Action, Failure>
     let subscribes =
         request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
     match request.member_epoch {
-        JOIN if request.rebalance_timeout_ms < 0 => {
-            Err(invalid("a join needs a rebalance timeout"))
-        }
+        // librdkafka sends a plain heartbeat in place of a join if it has left during a revocation.
+        // It joins properly after this error, while Kafka's `InvalidRequest` stops it for good.
+        JOIN if request.rebalance_timeout_ms < 0 => Err(Failure(
+            ResponseError::UnknownMemberId,
+            "the member has not joined; a join needs a rebalance timeout".to_owned(),
+        )),
         JOIN if owned.is_none_or(|it| !it.is_empty()) => {
             Err(invalid("a join needs an empty list of partitions"))
         }

@@ -42,7 +42,6 @@ fn a_malformed_heartbeat_is_an_invalid_request() {
         join().with_instance_id(Some("".into())),
         join().with_instance_id(Some(long)),
         join().with_rack_id(Some("".into())),
-        join().with_rebalance_timeout_ms(-1),
         join().with_subscribed_topic_regex(None),
         join().with_topic_partitions(None),
         join().with_topic_partitions(Some(vec![Default::default()])),
@@ -51,6 +50,14 @@ fn a_malformed_heartbeat_is_an_invalid_request() {
     ] {
         let Failure(error, _) = check(&bad).unwrap_err();
         assert_eq!(error, ResponseError::InvalidRequest, "{bad:?}");
+    }
+}
+
+#[test]
+fn a_plain_heartbeat_without_an_epoch_makes_its_client_join() {
+    for plain in [beat(0), join().with_rebalance_timeout_ms(-1)] {
+        let Failure(error, _) = check(&plain).unwrap_err();
+        assert_eq!(error, ResponseError::UnknownMemberId, "{plain:?}");
     }
 }
 
