@@ -26,18 +26,25 @@ RUSTFLAGS = ["--cfg fuzzing", "-Cpasses=sancov-module",
 # A decoder that reserves what its input claims must fail, even if it never touches the memory.
 ADDRESS_SPACE_BYTES = 512 << 20
 
+pytestmark = pytest.mark.reads(CRATE, "proto", "router/kafka-core", "router/token", "Cargo.lock")
 
-@pytest.fixture(scope="session")
-def fuzzers():
-    """The folder with the program of each target."""
-    host = run("rustc", "--print", "host-tuple").strip()
+
+def cargo(line, **environment):
+    """Runs cargo in the fuzzer's crate, while no other worker does."""
     OUT.mkdir(parents=True, exist_ok=True)
     with (OUT / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         # The fuzzer must get the versions that the programs ship.
         shutil.copy(ROOT / "Cargo.lock", CRATE)
-        run("cargo", "build", "--release", "--target", host, "--target-dir", OUT, cwd=CRATE,
-            env=os.environ | {"RUSTFLAGS": " ".join(RUSTFLAGS)}, timeout_s=7200)
+        run("cargo", *line.split(), "--target-dir", OUT, cwd=CRATE, env=os.environ | environment,
+            timeout_s=7200)
+
+
+@pytest.fixture(scope="session")
+def fuzzers():
+    """The folder with the program of each target."""
+    host = run("rustc", "--print", "host-tuple").strip()
+    cargo(f"build --release --target {host}", RUSTFLAGS=" ".join(RUSTFLAGS))
     return OUT / host / "release"
 
 
@@ -54,9 +61,14 @@ def golden(folder):
     return seeds
 
 
+@pytest.mark.short
+def test_the_targets_compile():
+    """They lie outside the workspace, so no other build notices when an API changes under them."""
+    cargo("check --no-default-features")
+
+
 @pytest.mark.slow
 @pytest.mark.needs("cargo", "c++")
-@pytest.mark.reads("tests/fuzz", "proto", "router/kafka-core", "router/token", "Cargo.lock")
 @pytest.mark.timeout(SECONDS + 600)
 @pytest.mark.parametrize("target", TARGETS)
 def test_no_input_breaks_the_parser(fuzzers, golden, target):

@@ -31,8 +31,10 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         }
         Ok(AdminRequest::Access(AccessRequest::Change(changes))) => {
             let mut policy = Policy::default();
-            for change in changes.iter().filter(|it| it.check().is_ok()) {
-                policy.apply(change);
+            for change in &changes {
+                if change.check(policy.certificate_names()).is_ok() {
+                    policy.apply(change);
+                }
             }
             assert_eq!(policy.acls().count(), policy.acl_count());
         }
