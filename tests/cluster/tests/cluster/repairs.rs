@@ -156,10 +156,12 @@ async fn a_slow_repair_shows_what_is_left_and_continues_at_a_new_pace() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_deletes_the_part_of_a_segment_that_it_no_longer_holds() {
     // The other holders verify their copies before the drop. At the rate of the repairs, these 20
-    // segments would take them 80 s, so the scrub's rate must apply.
+    // segments would take them 80 s, so the scrub's rate must apply. Rebalancing would give the
+    // empty node new parts when it returns.
     let cluster = Cluster::up(&format!(
         "{SMALL} --set segd.limits.repair_bytes_per_s=16KiB --set segd.limits.folder_check_ms=1000 \
-         --set segd.limits.scrub_bytes_per_s=32MiB --set metad.repair.away_ms=2s"
+         --set segd.limits.scrub_bytes_per_s=32MiB --set metad.repair.away_ms=2s \
+         --set metad.repair.rebalance_ms=0"
     ));
     let (topic, _) = cluster.with_sealed(TopicConfig::default(), 20).await;
     let has_part = || {
