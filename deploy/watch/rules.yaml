@@ -234,11 +234,13 @@ groups:
       runbook_url: docs/operating/alerts.md#seamlogcertificateexpiring
 
   # A process may reject a half-written pair of files and then load the whole one. So this compares
-  # the times of the last rejection and the last reload.
+  # the times of the last rejection and the last reload. The same process must still run: a pod
+  # loses its files just before it stops when its tier shrinks, and a new process has good ones.
   - alert: SeamlogCertificateRejected
     expr: |
       max_over_time(instance:seamlog_tls_rejection:time[1h])
       > max_over_time(instance:seamlog_tls_reload:time[1h])
+      and {__name__=~"(segd|router|seam_metad)_tls_reload_failures_total"} > 0
     for: 5m
     labels: {severity: warning}
     annotations:
