@@ -234,8 +234,8 @@ groups:
       runbook_url: docs/operating/alerts.md#seamlogcertificateexpiring
 
   # A process may reject a half-written pair of files and then load the whole one. So this compares
-  # the times of the last rejection and the last reload. The same process must still run: a pod
-  # loses its files just before it stops when its tier shrinks, and a new process has good ones.
+  # the times of the last rejection and the last reload. The last line ends the alert when the
+  # process that rejected the files stops or restarts, because its counter goes away with it.
   - alert: SeamlogCertificateRejected
     expr: |
       max_over_time(instance:seamlog_tls_rejection:time[1h])

@@ -155,9 +155,9 @@ async fn a_slow_repair_shows_what_is_left_and_continues_at_a_new_pace() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_deletes_the_part_of_a_segment_that_it_no_longer_holds() {
-    // The other holders verify their copies before the drop. At the rate of the repairs, these 20
-    // segments would take them 80 s, so the scrub's rate must apply. Rebalancing would give the
-    // empty node new parts when it returns.
+    // The other nodes verify their copies before metad drops segd-2's. The test sets a scrub rate,
+    // because they would otherwise read at the low repair rate, for 80 s. It switches rebalancing
+    // off, which could start new copies on segd-2 and so leave new `.part` files there.
     let cluster = Cluster::up(&format!(
         "{SMALL} --set segd.limits.repair_bytes_per_s=16KiB --set segd.limits.folder_check_ms=1000 \
          --set segd.limits.scrub_bytes_per_s=32MiB --set metad.repair.away_ms=2s \
