@@ -48,7 +48,9 @@ pub async fn tail(run: Arc<ClientContext<impl Target>>, index: u32) -> TailHisto
     }
 }
 
-/// Adds deliveries to `reading` until the goal is met or it is time to reopen the tail.
+/// Adds deliveries to `reading` until the goal is met or it is time to reopen the tail. A tail
+/// first reads what was acked when it opened: reopening discards what it has fetched ahead, so a
+/// lagging tail would never catch up on a slow machine.
 async fn follow(
     run: &ClientContext<impl Target>,
     index: u32,
@@ -56,6 +58,7 @@ async fn follow(
     reading: &mut Reading,
 ) -> Result<(), String> {
     let reopen_at = Instant::now() + REOPEN_PERIOD * index;
+    let acked_end = run.progress.end();
     let mut next = reading.from;
     let mut goals = run.tail_goal.subscribe();
     loop {
@@ -64,11 +67,12 @@ async fn follow(
             return Ok(());
         }
         let stop_at = goal.map_or(reopen_at, |goal| goal.deadline);
+        let may_stop = goal.is_some() || (index > 0 && next >= acked_end);
         let record = tokio::select! {
             biased;
             record = consumer.next() => record.map_err(|error| error.to_string())?,
             _ = goals.changed() => continue,
-            () = sleep_until(stop_at), if goal.is_some() || index > 0 => return Ok(()),
+            () = sleep_until(stop_at), if may_stop => return Ok(()),
         };
         let delivery = decode(record.ok_or("the consumer ended")?, run.clock.now_us());
         reading.deliveries.push(delivery);

@@ -75,6 +75,8 @@ pub struct Synthetic {
     topics: Arc<Mutex<BTreeMap<String, Topic>>>,
     /// A file with the metadata round trip in milliseconds. Without one the round trip is 0.
     pub rtt_file: Option<PathBuf>,
+    /// The time from the opening of a tail to its first record.
+    pub first_fetch: Duration,
     /// The defect of every topic, and the offset of the record that it hits.
     defect: Option<(Defect, u64)>,
 }
@@ -127,6 +129,7 @@ impl Target for Synthetic {
             topic: topic.to_owned(),
             position: from as usize,
             follow,
+            fetched_at: Instant::now() + self.first_fetch * u32::from(follow),
         })
     }
 
@@ -178,6 +181,8 @@ pub struct TopicHandle {
     position: usize,
     /// Whether a consumer waits for more records at the end of the log.
     follow: bool,
+    /// A consumer delivers nothing before this time.
+    fetched_at: Instant,
 }
 
 impl TargetProducer for TopicHandle {
@@ -229,7 +234,7 @@ impl TargetConsumer for TopicHandle {
             let found = topics.lock()[&self.topic].log.get(self.position).cloned();
             match found {
                 Some((visible_at, record)) => {
-                    sleep_until(visible_at).await;
+                    sleep_until(visible_at.max(self.fetched_at)).await;
                     self.position += 1;
                     return Ok(Some(record));
                 }

@@ -6,7 +6,8 @@ use loadgen::commands::verify::VerifyArgs;
 use loadgen::report::contract::{Environment, RunReport};
 use loadgen::report::verify_table;
 use loadgen::verify::{self, VerifySettings};
-use loadgen_history::History;
+use loadgen_history::{AppendOutcome, History};
+use std::time::Duration;
 
 fn settings() -> VerifySettings {
     let args: VerifyArgs = parse(
@@ -42,6 +43,32 @@ async fn a_correct_log_passes_and_its_history_is_saved() {
     let saved: History = serde_json::from_slice(&saved).expect("a history");
     assert!(loadgen_history::check(&saved, &settings.required).holds());
     assert_eq!(saved.final_read.deliveries.len() as u64, found.records_read);
+}
+
+/// Regression test: a tail reopened after two seconds even if it had not received a record yet.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lagging_tail_catches_up_before_it_reopens() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let mut settings = settings();
+    settings.history = Some(file.path().to_owned());
+    settings.duration = Duration::from_secs(5);
+    settings.patience = Duration::from_secs(60);
+    let mut target = Synthetic::default();
+    target.first_fetch = Duration::from_millis(2500);
+    assert!(run(target, &settings).await.all_hold());
+
+    let saved = std::fs::read(file).expect("saved");
+    let saved: History = serde_json::from_slice(&saved).expect("a history");
+    let readings = &saved.tails[1].readings;
+    let mut behind = readings.iter().filter(|it| {
+        let mut appends = saved.sessions.iter().flat_map(|it| &it.appends);
+        appends.any(|append| {
+            matches!(append.outcome, AppendOutcome::Acked { offset } if offset >= it.from)
+                && append.return_us < it.opened_us
+        })
+    });
+    assert!(readings.len() > 1, "the tail never reopened");
+    assert!(behind.all(|it| !it.deliveries.is_empty()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
