@@ -13,8 +13,9 @@ def kafka_revocation():
         cluster.seam("produce own", stdin="hello\n")
         record = consumer.poll(60)
         assert record and record.value() == b"hello", "the consumer has not got its record"
-        cluster.seam("acl remove --principal User:ann --operation read --topic own")
+        # The consumer may stop before the command returns.
         began = time.monotonic()
+        cluster.seam("acl remove --principal User:ann --operation read --topic own")
         outcome = next_outcome(consumer)
         assert outcome == "TOPIC_AUTHORIZATION_FAILED", outcome
         yield Figure("the consumer stops", time.monotonic() - began, "s", at_most=1)

@@ -101,11 +101,13 @@ def lagging_reader(mib_per_s):
                 time.sleep(32)
             for name, lag_s in [("a second behind", 1), ("a minute behind", 60)]:
                 records = lag_s * mib_per_s * MIB // RECORD_BYTES
+                # With `--from -N`, the consumer would read the records twice: first to count them.
+                first = cluster.json(f"consume {TOPIC} --from -1 --count 1")["offset"] - records
                 with usage(servers) as used:
-                    read = consumed_bytes(TOPIC, f"--from -{records} --count {records}")
+                    read = consumed_bytes(TOPIC, f"--from {first} --count {records}")
                 assert read == records * (RECORD_BYTES + 1), f"{name}: it got {read} bytes"
                 yield Figure(f"{name}: share from the disk", 100 * used["disk_bytes"] / read, "%",
-                             at_most=1 if lag_s == 1 else None)
+                             at_most=1 if lag_s == 1 else 110)
                 if lag_s > 1:
                     own_cpu_s = used["cpu_s"] - writer["cpu_s"] * used["s"] / writer["s"]
                     yield Figure(f"{name}: rate", read / MIB / used["s"], "MiB/s", better=HIGHER)
