@@ -179,8 +179,9 @@ impl WireError {
     /// text is part of the protocol too (ADR 130).
     #[doc(hidden)]
     pub fn over_storage_quota() -> Self {
-        let detail = "the topic's creator has used up its quota of stored bytes; delete records or \
-                      a topic, or ask an admin to raise it with `seam quota set`";
+        let detail = "the topic's creator has used up its quota of stored bytes; only whole \
+                      segments free space, so delete records up to a segment's end, delete a \
+                      topic, or ask an admin to raise the quota with `seam quota set`";
         WireError::retry(ErrorCode::DiskFull, detail)
     }
 

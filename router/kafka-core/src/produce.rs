@@ -173,8 +173,9 @@ mod tests {
     fn each_cause_has_its_number() {
         // Nodes of every release send these texts.
         let unknown = "expected producer sequence 0; resend from there";
-        let quota = "the topic's creator has used up its quota of stored bytes; delete records or \
-                     a topic, or ask an admin to raise it with `seam quota set`";
+        let quota = "the topic's creator has used up its quota of stored bytes; only whole \
+                     segments free space, so delete records up to a segment's end, delete a \
+                     topic, or ask an admin to raise the quota with `seam quota set`";
         for (cause, number) in [
             (WireError::retry(ErrorCode::DiskFull, quota), 44),
             (WireError::unknown(ErrorCode::DiskFull, quota), 20),

@@ -48,8 +48,9 @@ impl Storage {
             return Ok(());
         }
         let detail = format!(
-            "{owner} has used up its quota of stored bytes: delete records or a topic, or ask an \
-             admin to run `seam quota set '{owner}' --stored-bytes SIZE`"
+            "{owner} has used up its quota of stored bytes: only whole segments free space, so \
+             delete records up to a segment's end, delete a topic, or ask an admin \
+             to run `seam quota set '{owner}' --stored-bytes SIZE`"
         );
         Err(WireError::refused(ErrorCode::InvalidArgument, detail))
     }

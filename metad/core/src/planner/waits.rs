@@ -91,8 +91,9 @@ impl Planner {
         }
         for (user, used) in self.storage.uses().iter().filter(|it| it.1.is_full()) {
             let why = format!(
-                "{user} stores {} and may store {}, so its topics take no appends: delete some of \
-                 its records, or run `seam quota set '{user}' --stored-bytes SIZE`",
+                "{user} stores {} and may store {}, so its topics take no appends: only whole \
+                 segments free space, so delete its records up to a segment's end (see `seam \
+                 topic describe TOPIC`), or run `seam quota set '{user}' --stored-bytes SIZE`",
                 bytes_rough(used.bytes),
                 bytes_rough(used.limit)
             );

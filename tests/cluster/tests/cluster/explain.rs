@@ -47,7 +47,10 @@ async fn rolls_and_recoveries_are_explained() {
     let shown = cluster.seam("roll explain events --range 0 --last 0");
     assert_contains(&shown, &Vec::from_iter(ROLL_PHASES.split(' ')));
     assert_contains(&shown, &["first_commit", "pause ", "# APPENDS WAIT"]);
-    assert_contains(&shown, &["no roll was measured yet", " waited"]);
+    assert_contains(
+        &shown,
+        &["no roll was measured yet", " waited for a successor"],
+    );
 
     // A recovery has phases of its own.
     let killed = cluster.kill_primary(&topic).await;

@@ -48,7 +48,8 @@ async fn a_floor_inside_a_batch_of_the_head_survives_a_restart() {
     let delete =
         |before: u64| format!("topic delete-records {TOPIC} --range 0 --before {before} -y");
     cluster.refuses(&delete(11), &["give 10 or less"]);
-    cluster.seam(&delete(4));
+    let said = cluster.seam(&delete(4));
+    assert!(said.contains("only whole segments free space"), "{said}");
 
     let check = async || {
         let shows_floor = async || {

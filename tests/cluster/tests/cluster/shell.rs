@@ -77,6 +77,10 @@ fn records_come_back_in_order_over_rolls_crashes_and_restarts() {
     cluster.feed("produce events", &lines(3_000..4_000));
     cluster.seam("dev resume metad-2");
     cluster.seam(&format!("dev restart {follower}"));
+    cluster.seam("dev kill router-1");
+    let live = status(&cluster, "router-2");
+    let hint = format!("Kafka clients connect to {}", text(&live["kafka"]));
+    assert_contains(&cluster.seam("dev status"), &[&hint]);
     cluster.seam("dev restart router");
     cluster.assert_all(ProcessState::Running);
     assert!(cluster.seam("consume events --from earliest") == lines(0..4_000));
@@ -85,6 +89,8 @@ fn records_come_back_in_order_over_rolls_crashes_and_restarts() {
     roll();
     cluster.seam("dev down");
     cluster.assert_all(ProcessState::Stopped);
+    cluster.refuses("status --check", &["cluster is stopped: `seam dev up"]);
+    assert_contains(&cluster.seam("dev status"), &["no router runs"]);
     cluster.refuses("dev up --segd 9", &["--segd 4"]);
     cluster.seam("dev up");
     let printed = cluster.seam("consume events --from earliest --follow --count 4000");

@@ -111,6 +111,12 @@ async fn over_its_stored_bytes_a_tenant_can_do_all_but_append() {
     let shop = |line: &str| format!("{} {line}", file("shop"));
     cluster.seam(&shop("topic create shop-open"));
     cluster.seam("quota set User:* --stored-bytes 100KiB");
+    for (name, is_admin) in [("client", true), ("other", false)] {
+        let set = cluster.run(&format!("quota set User:CN={name} --stored-bytes 1GiB"), "");
+        let said = String::from_utf8_lossy(&set.stderr);
+        assert!(set.status.success(), "{said}");
+        assert_eq!(said.contains("is an admin"), is_admin, "{said}");
+    }
     let config = ClientConfig::load(cluster.scratch().join("shop/client.toml"));
     let client = Client::new(config.expect("it was issued")).expect("valid settings");
     let mut producers = Vec::new();
@@ -145,6 +151,7 @@ async fn over_its_stored_bytes_a_tenant_can_do_all_but_append() {
     cluster.seam("dev restart metad");
     let refusal = waiting.expect("taken").await.expect_err("there is no room");
     assert!(refusal.to_string().contains("quota of stored bytes"));
+    assert!(refusal.to_string().contains("only whole segments"));
     assert!(!append("late\n").status.success());
     cluster.feed(&format!("{} produce till", file("till")), "other\n");
     let read = cluster.seam(&shop("consume shop --group shop --from earliest"));

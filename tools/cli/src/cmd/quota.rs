@@ -2,10 +2,11 @@
 
 use super::access;
 use crate::global::Global;
-use crate::output::{Out, or_dash, printable};
+use crate::output::{Out, or_dash, printable, warn};
 use crate::session;
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
+use seamlog::unstable::Operator;
 use seamlog_wire::policy::{PolicyChange, Quota, StorageUse};
 use seamlog_wire::units::{self, parse_bytes};
 use serde_json::{Value, json};
@@ -54,7 +55,7 @@ pub struct Limits {
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     consumer_byte_rate: Option<u64>,
     /// The most ranges of all topics and groups that it has created.
-    #[arg(long, value_name = "N")]
+    #[arg(long, visible_alias = "partitions", value_name = "N")]
     ranges: Option<u64>,
     /// Changes of topics and groups that it may ask for in a second.
     #[arg(long, value_name = "N")]
@@ -91,6 +92,9 @@ impl QuotaCommand {
             QuotaCommand::Usage => return print_usage(&admin.list_storage_use().await?, out),
             QuotaCommand::Set { principal, limits } => {
                 access::warn_of_unknown_user(&admin, principal).await?;
+                if limits.stored_bytes.is_some() {
+                    warn_of_exempt_admin(&admin, principal).await;
+                }
                 let quota = limits.quota().or(find(principal).unwrap_or_default());
                 (principal, quota, "set")
             }
@@ -109,6 +113,19 @@ impl QuotaCommand {
         access::change(&admin, vec![change]).await?;
         let text = format!("the quota of {principal} is {done}");
         out.json_or_line(&to_json(principal, &quota), text)
+    }
+}
+
+/// Stays silent if metad does not name the admins, because a warning must not fail the change.
+async fn warn_of_exempt_admin(admin: &Operator, principal: &str) {
+    if let Some(name) = principal.strip_prefix("User:CN=")
+        && let Ok(access) = admin.describe_access().await
+        && access.admins.iter().any(|it| it == name)
+    {
+        warn(&[format!(
+            "{principal} is an admin, so --stored-bytes does not count the topics that it creates \
+             when it dials metad; give them a retention"
+        )]);
     }
 }
 

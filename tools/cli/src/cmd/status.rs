@@ -1,6 +1,7 @@
 //! `seam status`: shows the health of the whole cluster.
 
 use super::nodes::state_text;
+use crate::dev;
 use crate::exit::{self, CheckFailed};
 use crate::global::Global;
 use crate::output::Out;
@@ -67,7 +68,11 @@ impl Status {
             HealthState::Unknown => Some(CheckFailed::Unknown),
         };
         let failure = failure.filter(|_| self.check || self.wait.is_some());
-        exit::finish(print(&survey, out), failure, out)
+        let outcome = exit::finish(print(&survey, out), failure, out);
+        if let Some(line) = dev::stopped_line(client.config()) {
+            eprintln!("seam: {line}");
+        }
+        outcome
     }
 }
 

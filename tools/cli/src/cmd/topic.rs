@@ -213,7 +213,12 @@ impl TopicCommand {
                 let start = admin.delete_records(&topic, range, Offset(before)).await?;
                 let json = json!({ "topic": topic, "range": range, "start": start });
                 let note = bucket_note(&admin, &topic).await;
-                out.json_or_line(&json, format!("{place} starts at offset {start}{note}"))
+                let text = format!(
+                    "{place} starts at offset {start}\n\
+                     only whole segments free space: `seam topic describe {topic}` shows where \
+                     each ends{note}"
+                );
+                out.json_or_line(&json, text)
             }
             TopicCommand::Delete { topic, consent } => {
                 consent.ask(&if topic == seamlog_wire::txn::LOG_TOPIC {

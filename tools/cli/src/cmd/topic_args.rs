@@ -46,6 +46,7 @@ impl AlterFlags {
 fn flag(setting: &'static TopicSetting) -> Arg {
     let help = format!("{} [built in: {}]", setting.help(), setting.default_text());
     let arg = Arg::new(setting.name).long(setting.flag).help(help);
+    let arg = arg.visible_aliases((setting.name == "ranges").then_some("partitions"));
     let (placeholder, parse): (_, fn(&str) -> Result<u64>) = match setting.unit {
         SettingUnit::Count => ("N", |text| Ok(text.parse()?)),
         SettingUnit::Bytes => ("SIZE", |text| Ok(units::parse_bytes(text)?)),
@@ -122,6 +123,11 @@ mod tests {
         assert_eq!(create(""), TopicConfig::default());
         let quorums = [1, 2, 3, 5].map(|count| create(&format!("--replicas {count}")).ack_quorum);
         assert_eq!(quorums, [1, 2, 2, 3]);
+    }
+
+    #[test]
+    fn partitions_are_ranges() {
+        assert_eq!(create("--partitions 3").ranges, 3);
     }
 
     #[test]

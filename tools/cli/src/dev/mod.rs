@@ -6,6 +6,7 @@ mod names;
 mod up;
 
 pub use args::{DevArgs, ExecArgs, RelayArgs};
+pub use names::stopped_line;
 pub use seam_lab::enter_network;
 
 use crate::output::Out;

@@ -1,7 +1,8 @@
 //! Names a local cluster and its processes in the output of `seam dev`.
 
 use anyhow::Result;
-use seam_lab::Lab;
+use seam_lab::{Lab, ProcessState};
+use seamlog::ClientConfig;
 
 pub fn process_names(lab: &Lab) -> Result<Vec<String>> {
     let processes = lab.processes()?.into_iter();
@@ -16,11 +17,31 @@ pub fn command_line(lab: &Lab, verb: &str) -> String {
     }
 }
 
-/// Returns the line that names the address for Kafka clients, or says how to get one.
+/// Returns the line that says how to start the cluster of `config`, if it is local and stopped.
+pub fn stopped_line(config: &ClientConfig) -> Option<String> {
+    let lab = Lab::at(config.dev.as_ref()?.dir.as_ref()?).ok()?;
+    for process in lab.processes().ok()? {
+        if process.state().ok()?.is_alive() {
+            return None;
+        }
+    }
+    let up = command_line(&lab, "up");
+    Some(format!("the local cluster is stopped: `{up}` starts it"))
+}
+
+/// Returns the line that names a running router's address for Kafka clients, or says why there is
+/// none.
 pub fn kafka_line(lab: &Lab) -> Result<String> {
-    Ok(match lab.topology()?.kafka_addrs().first() {
-        Some(addr) => format!("Kafka clients connect to {addr}"),
-        None => "this cluster has no listener for Kafka clients; a new one has".to_owned(),
+    for process in lab.processes()? {
+        if let Some(addr) = process.service.as_ref().and_then(|service| service.kafka)
+            && process.state()? == ProcessState::Running
+        {
+            return Ok(format!("Kafka clients connect to {addr}"));
+        }
+    }
+    Ok(match lab.topology()?.kafka_addrs().is_empty() {
+        true => "this cluster has no listener for Kafka clients; a new one has".to_owned(),
+        false => "no router runs, so Kafka clients cannot connect".to_owned(),
     })
 }
 

@@ -86,7 +86,7 @@ pub fn switched(stats: &RollStats) -> String {
         false => "a ready successor stood by; ",
     };
     let waited = units::count(stats.appends_waited, "append");
-    format!("switched {when}; {ready}{waited} waited")
+    format!("switched {when}; {ready}{waited} waited for a successor")
 }
 
 /// Says what the roll cost clients.
