@@ -14,6 +14,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tonic::{Response, Status};
 
+/// The name of the call that carries admin requests.
+pub(super) const ADMIN_CALL: &str = "admin";
+
 type AnyAnswer = Box<dyn Any + Send>;
 type Attempt<'a> = BoxFuture<'a, Result<Response<AnyAnswer>, Status>>;
 
@@ -194,7 +197,10 @@ impl MetaClient {
                 next_after(&status)
             };
             busy = (next == AfterFailure::Later).then_some(rotation.at);
-            let settled = started.elapsed() >= Duration::from_millis(config.settle_ms);
+            // A change that metad is still committing conflicts with its own repetition, so that
+            // refusal does not tell its outcome.
+            let settled = started.elapsed() >= Duration::from_millis(config.settle_ms)
+                && !(*unsure && name == ADMIN_CALL);
             if next == AfterFailure::GiveUp || (next == AfterFailure::Settle && settled) {
                 return Err(MetaError::Refused(status));
             }

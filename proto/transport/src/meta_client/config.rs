@@ -26,7 +26,8 @@ pub struct MetaClientConfig {
     pub backoff_ms: u64,
     /// The longest pause between two attempts.
     pub backoff_max_ms: u64,
-    /// For how long after its start a call retries a refusal that metad marked as temporary.
+    /// For how long after its start a call retries a refusal that metad marked as temporary. An
+    /// admin request that may have taken effect retries until its deadline.
     pub settle_ms: u64,
     /// The watch leaves a member that sends neither an update nor a keep-alive for this long. A
     /// session waits this long for a member that another has replaced as the leader.

@@ -251,7 +251,10 @@ impl MetaClient {
         let attempt = move |channel, request| async move {
             admin(channel).call(self.admin_call(request)).await
         };
-        Box::pin(async move { self.call_noting("admin", &request, attempt, unsure).await })
+        Box::pin(async move {
+            self.call_noting(call::ADMIN_CALL, &request, attempt, unsure)
+                .await
+        })
     }
 
     /// Creates a topic. Also succeeds if the answer to an attempt was lost and the topic now exists

@@ -1,0 +1,74 @@
+//! Tests what an admin learns about a change that metad commits slowly.
+
+use crate::world::{World, any_port};
+use axum::routing::any;
+use seamlog_transport::Role;
+use seamlog_transport::grpc::{GrpcConfig, GrpcServer};
+use seamlog_transport::meta_client::{
+    MetaClient, MetaClientConfig, MetaError, MetaMember, RETRY_KEY,
+};
+use seamlog_wire::admin::request::DeleteTopic;
+use seamlog_wire::{Certainty, WireError};
+use std::future::pending;
+use std::sync::{Arc, Mutex};
+use tonic::service::Routes;
+use tonic::{Code, Status};
+
+fn no_outcome() -> Status {
+    Status::aborted("the log is slow")
+}
+
+fn conflict() -> Status {
+    let mut status = Status::failed_precondition("a conflicting change is in progress");
+    status.metadata_mut().insert(RETRY_KEY, 1.into());
+    status
+}
+
+/// Sends a change to a metad that gives these `answers`, and then only reports conflicts.
+async fn error_after(answers: Vec<Status>, call_timeout_ms: u64) -> MetaError {
+    let world = World::new();
+    let answers = Arc::new(Mutex::new(answers.into_iter()));
+    let answer = any(async move || {
+        let status = answers.lock().unwrap().next().unwrap_or_else(conflict);
+        status.into_http::<axum::body::Body>()
+    });
+    let routes = axum::Router::new().route("/seamlog.v1.Admin/Call", answer);
+    let tls = world.member("metad-1", Role::Metad);
+    let grpc = GrpcConfig::default();
+    let server = GrpcServer::bind(any_port(), &tls, grpc.clone()).await;
+    let server = server.unwrap();
+    let member = MetaMember {
+        name: "metad-1".into(),
+        addr: server.local_addr().unwrap().to_string(),
+    };
+    tokio::spawn(server.serve(Routes::from(routes), pending()));
+    let config = MetaClientConfig {
+        settle_ms: 0,
+        attempt_timeout_ms: call_timeout_ms,
+        call_timeout_ms,
+        ..MetaClientConfig::default()
+    };
+    let tls = world.member("ops", Role::Client);
+    let client = MetaClient::new(&[member], &tls, &grpc, config).unwrap();
+    let name = "orders".to_owned();
+    client.admin(DeleteTopic { name }).await.unwrap_err()
+}
+
+/// Regression: the creation of a topic definitely failed, while metad was still committing it.
+#[tokio::test]
+async fn a_change_outwaits_the_conflict_with_its_own_attempt() {
+    let applied = Status::not_found("no such topic");
+    let answers = vec![no_outcome(), conflict(), conflict(), applied];
+    let error = error_after(answers, 60_000).await;
+    assert_eq!(error.code(), Some(Code::NotFound), "{error}");
+
+    let error = WireError::from(error_after(vec![no_outcome()], 3_000).await);
+    assert_eq!(error.certainty, Certainty::Indeterminate, "{error}");
+}
+
+#[tokio::test]
+async fn a_conflict_with_another_change_is_definite() {
+    let error = error_after(Vec::new(), 60_000).await;
+    assert!(error.is_temporary(), "{error}");
+    assert_eq!(WireError::from(error).certainty, Certainty::Definite);
+}
