@@ -89,7 +89,7 @@ fn records_come_back_in_order_over_rolls_crashes_and_restarts() {
     roll();
     cluster.seam("dev down");
     cluster.assert_all(ProcessState::Stopped);
-    cluster.refuses("status --check", &["cluster is stopped: `seam dev up"]);
+    cluster.refuses("status --check", &["cluster is stopped", "dev up"]);
     assert_contains(&cluster.seam("dev status"), &["no router runs"]);
     cluster.refuses("dev up --segd 9", &["--segd 4"]);
     cluster.seam("dev up");
