@@ -197,8 +197,8 @@ impl MetaClient {
                 next_after(&status)
             };
             busy = (next == AfterFailure::Later).then_some(rotation.at);
-            // A change that metad is still committing conflicts with its own repetition, so that
-            // refusal does not tell its outcome.
+            // metad refuses a retry while it commits an earlier attempt of the same change. That
+            // attempt may still succeed, so the client retries until its deadline.
             let settled = started.elapsed() >= Duration::from_millis(config.settle_ms)
                 && !(*unsure && name == ADMIN_CALL);
             if next == AfterFailure::GiveUp || (next == AfterFailure::Settle && settled) {

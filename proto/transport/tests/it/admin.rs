@@ -1,4 +1,4 @@
-//! Tests what an admin learns about a change that metad commits slowly.
+//! Tests which error an admin call returns when metad refuses its retry as a conflict.
 
 use crate::world::{World, any_port};
 use axum::routing::any;
@@ -24,7 +24,7 @@ fn conflict() -> Status {
     status
 }
 
-/// Sends a change to a metad that gives these `answers`, and then only reports conflicts.
+/// Returns the error of one admin call. A fake metad sends `answers`, and then only conflicts.
 async fn error_after(answers: Vec<Status>, call_timeout_ms: u64) -> MetaError {
     let world = World::new();
     let answers = Arc::new(Mutex::new(answers.into_iter()));
@@ -54,7 +54,7 @@ async fn error_after(answers: Vec<Status>, call_timeout_ms: u64) -> MetaError {
     client.admin(DeleteTopic { name }).await.unwrap_err()
 }
 
-/// Regression: the creation of a topic definitely failed, while metad was still committing it.
+/// Regression: the client reported a definite failure after its first attempt had got no answer.
 #[tokio::test]
 async fn a_change_outwaits_the_conflict_with_its_own_attempt() {
     let applied = Status::not_found("no such topic");
