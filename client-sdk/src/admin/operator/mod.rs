@@ -445,13 +445,12 @@ impl Operator {
 /// Converts the error of a change. If metad did not answer, the result says whether the change may
 /// have happened.
 fn change_error(what: &str, error: MetaError) -> Error {
-    let (MetaError::Deadline { unsure, .. } | MetaError::Untrusted { unsure, .. }) = error else {
-        return read_error(what, error);
-    };
+    let unsure = error.is_unsure();
+    let is_refusal = matches!(error, MetaError::Refused(_));
     let mut error = read_error(what, error);
     match &mut error {
         Error::Request { source, .. } if unsure => source.certainty = Certainty::Indeterminate,
-        Error::Request { source, .. } => source.detail += "; nothing was changed",
+        Error::Request { source, .. } if !is_refusal => source.detail += "; nothing was changed",
         _ => {}
     }
     error

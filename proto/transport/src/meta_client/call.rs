@@ -2,7 +2,7 @@
 //! call's deadline. When a watch names a new leader, the call goes there at once.
 
 use super::MetaClient;
-use super::error::{AfterFailure, MetaError, next_after};
+use super::error::{AfterFailure, MetaError, UNSURE_KEY, next_after};
 use super::members::Members;
 use crate::cluster::cluster_named_in;
 use crate::grpc::Channel;
@@ -168,7 +168,7 @@ impl MetaClient {
                     continue;
                 }
             };
-            let status = match answer {
+            let mut status = match answer {
                 Ok(Ok(answer)) => match self.cluster().learn(cluster_named_in(answer.metadata())) {
                     Ok(()) => {
                         // A follower's answer names the leader. Any other answer is the leader's.
@@ -202,6 +202,9 @@ impl MetaClient {
             let settled = started.elapsed() >= Duration::from_millis(config.settle_ms)
                 && !(*unsure && name == ADMIN_CALL);
             if next == AfterFailure::GiveUp || (next == AfterFailure::Settle && settled) {
+                if *unsure {
+                    status.metadata_mut().insert(UNSURE_KEY, 1.into());
+                }
                 return Err(MetaError::Refused(status));
             }
             let hint = if is_stranger {

@@ -40,6 +40,16 @@ impl MetaError {
         }
     }
 
+    /// Returns true if an attempt may have taken effect. That includes a refusal of a retry,
+    /// because metad may refuse it for what the earlier attempt has done.
+    pub fn is_unsure(&self) -> bool {
+        match self {
+            MetaError::Refused(status) => status.metadata().contains_key(UNSURE_KEY),
+            MetaError::Undecodable(_) => true,
+            MetaError::Untrusted { unsure, .. } | MetaError::Deadline { unsure, .. } => *unsure,
+        }
+    }
+
     /// Returns true if a member refused the request only for now, with [`RETRY_KEY`].
     pub fn is_temporary(&self) -> bool {
         matches!(self, MetaError::Refused(status) if status.metadata().contains_key(RETRY_KEY))
@@ -63,20 +73,13 @@ impl From<MetaError> for WireError {
     /// The result is indeterminate if an attempt may have taken effect.
     fn from(error: MetaError) -> WireError {
         let detail = error.to_string();
-        let (mut converted, unsure) = match error {
-            MetaError::Deadline { unsure, .. } => (
-                WireError::retry(ErrorCode::DeadlineExceeded, detail),
-                unsure,
-            ),
-            MetaError::Untrusted { unsure, .. } => {
-                (WireError::refused(ErrorCode::NotAuthorized, detail), unsure)
-            }
-            MetaError::Refused(status) => {
-                (WireError::refused(code_of(status.code()), detail), false)
-            }
-            MetaError::Undecodable(_) => (WireError::refused(ErrorCode::Internal, detail), true),
+        let mut converted = match &error {
+            MetaError::Deadline { .. } => WireError::retry(ErrorCode::DeadlineExceeded, detail),
+            MetaError::Untrusted { .. } => WireError::refused(ErrorCode::NotAuthorized, detail),
+            MetaError::Refused(status) => WireError::refused(code_of(status.code()), detail),
+            MetaError::Undecodable(_) => WireError::refused(ErrorCode::Internal, detail),
         };
-        if unsure {
+        if error.is_unsure() {
             converted.certainty = Certainty::Indeterminate;
         }
         converted
@@ -101,6 +104,8 @@ fn code_of(code: Code) -> ErrorCode {
 /// The gRPC metadata key that marks a refusal as temporary, for example while nodes register. The
 /// client retries for `settle_ms` and then returns the refusal.
 pub const RETRY_KEY: &str = "seam-retry";
+/// The client adds this key to a refusal if an earlier attempt may have taken effect.
+pub(super) const UNSURE_KEY: &str = "seam-unsure";
 
 /// What to do after a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -66,6 +66,19 @@ async fn a_change_outwaits_the_conflict_with_its_own_attempt() {
     assert_eq!(error.certainty, Certainty::Indeterminate, "{error}");
 }
 
+/// metad counts a topic against its creator's quota of ranges while it commits the creation.
+#[tokio::test]
+async fn a_final_refusal_is_definite_only_for_the_first_attempt() {
+    let refusal = || Status::invalid_argument("the quota of ranges is used up");
+    for (answers, certainty) in [
+        (vec![refusal()], Certainty::Definite),
+        (vec![no_outcome(), refusal()], Certainty::Indeterminate),
+    ] {
+        let error = WireError::from(error_after(answers, 60_000).await);
+        assert_eq!(error.certainty, certainty, "{error}");
+    }
+}
+
 #[tokio::test]
 async fn a_conflict_with_another_change_is_definite() {
     let error = error_after(Vec::new(), 60_000).await;
