@@ -4,7 +4,7 @@
 use metad::Metad;
 use metad::config::{AccessConfig, LimitsConfig, MemberConfig, MetadConfig, TimingConfig};
 use seamlog_transport::grpc::{GrpcConfig, channel};
-use seamlog_transport::meta_client::{MetaClient, MetaClientConfig, MetaMember};
+use seamlog_transport::meta_client::{MetaClient, MetaClientConfig, MetaError, MetaMember};
 use seamlog_transport::pki::DevCa;
 use seamlog_transport::{Role, TlsMaterial};
 use seamlog_wire::admin::{NodeInfo, request};
@@ -286,4 +286,19 @@ pub async fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
         assert!(started.elapsed() < TIMEOUT, "timed out: {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
+}
+
+/// Finishes the upgrade. Retries while metad waits for a process to answer, as on a busy machine.
+pub async fn finish_upgrade(client: &MetaClient) -> Result<u32, MetaError> {
+    let finish = async {
+        loop {
+            match client.admin(request::FinishUpgrade).await {
+                Err(error) if error.is_temporary() => {}
+                outcome => return outcome,
+            }
+        }
+    };
+    tokio::time::timeout(TIMEOUT, finish)
+        .await
+        .expect("the members answer")
 }

@@ -1,6 +1,6 @@
 //! Tests that a member refuses a cluster below the oldest level, and no folder of one above it.
 
-use crate::cluster::{Cluster, TIMEOUT, list_nodes};
+use crate::cluster::{Cluster, TIMEOUT, finish_upgrade, list_nodes};
 use crate::nodes::registration;
 use metad::{Metad, StartError};
 use metad_core::{Command, FormatLevel, Meta};
@@ -9,7 +9,7 @@ use seamlog_grpc::{AdminMessage, Release, admin_client::AdminClient};
 use seamlog_transport::Role;
 use seamlog_transport::meta_client::MetaClient;
 use seamlog_wire::NodeId;
-use seamlog_wire::admin::{AdminRequest, request::FinishUpgrade};
+use seamlog_wire::admin::AdminRequest;
 use seamlog_wire::codec::{CLIENT_TOO_OLD, FIRST_LEVEL, OLDEST_LEVEL, UPGRADE_FIRST};
 use std::{fs, process};
 use tokio::time::{sleep, timeout};
@@ -87,7 +87,7 @@ async fn a_low_mark_keeps_a_member_down_only_until_its_cluster_has_risen() {
     cluster.start_all().await;
     let _watch = cluster.client("segd-1", Role::Segd).watch(0, "segd-1");
     let admin = cluster.client("admin", Role::Client);
-    assert_eq!(admin.admin(FinishUpgrade).await.unwrap(), OLDEST_LEVEL);
+    assert_eq!(finish_upgrade(&admin).await.unwrap(), OLDEST_LEVEL);
     stop_all(&mut cluster).await;
 
     // Two members have the rise only in their logs, and the third has it nowhere.

@@ -1,6 +1,6 @@
 //! Tests what admins, ACLs and modes let a client do at metad, and how routers get the policy.
 
-use crate::cluster::{Cluster, TIMEOUT};
+use crate::cluster::{Cluster, TIMEOUT, finish_upgrade};
 use crate::nodes::FakeNodes;
 use metad::{Metad, StartError};
 use seamlog_transport::meta_client::{MetaClient, MetaError};
@@ -167,21 +167,30 @@ async fn an_upgraded_cluster_locks_nobody_out_until_an_admin_enforces() {
 
     let access = std::mem::take(&mut cluster.access);
     restart(&mut cluster).await;
-    let why = tenant.admin(FinishUpgrade).await.unwrap_err();
+    let why = finish_upgrade(&tenant).await.unwrap_err();
     assert!(why.to_string().contains("access.admins is empty"), "{why}");
     cluster.access = access;
     restart(&mut cluster).await;
-    tenant.admin(FinishUpgrade).await.unwrap();
+    finish_upgrade(&tenant).await.unwrap();
 
-    tenant.admin(AcknowledgeLosses).await.unwrap();
     denied(tenant.admin(add("allow User:* all cluster")).await);
-    let info = tenant.admin(DescribeAccess).await.unwrap();
+    // Only the leader that served a call lists it in `would_refuse`, and the leader may change.
+    let until_listed = async {
+        loop {
+            tenant.admin(AcknowledgeLosses).await.unwrap();
+            let info = tenant.admin(DescribeAccess).await.unwrap();
+            if !info.would_refuse.is_empty() {
+                return info;
+            }
+        }
+    };
+    let info = timeout(TIMEOUT, until_listed).await.unwrap();
     assert_eq!(
         (info.mode, &*info.would_refuse[0].principal),
         (Mode::Warn, "User:CN=tenant")
     );
     admin.admin(set_mode(Mode::Enforce)).await.unwrap();
-    admin.admin(FinishUpgrade).await.unwrap();
+    finish_upgrade(&admin).await.unwrap();
     denied(tenant.admin(ListNodes).await);
 }
 
