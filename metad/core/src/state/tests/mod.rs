@@ -15,6 +15,7 @@ use seamlog_wire::{Offset, backup};
 
 /// The cluster that the runs stand for has this many ranges.
 const RANGES: u64 = 1000;
+const WEEK_HOURS: u64 = 7 * 24;
 
 fn number(variable: &str, default: u64) -> u64 {
     std::env::var(variable).map_or(default, |it| it.parse().unwrap())
@@ -47,6 +48,17 @@ fn save_if_asked(mut cluster: Cluster, ranges: u64) {
     std::fs::write(path, codec::store(&fetched)).unwrap();
 }
 
+/// Returns the findings of health, except a forecast that is due. The ranges of `deploy/bench
+/// years` begin over three weeks, so the cluster does grow fast. Health may say so until its three
+/// weekly counts are from after the last range began.
+fn unexpected(cluster: &Cluster) -> Vec<String> {
+    let age = cluster.hours_of_last_range();
+    let has_grown = cluster.hours - age > WEEK_HOURS && age < 3 * WEEK_HOURS;
+    let mut waits = cluster.waits();
+    waits.retain(|why| !(has_grown && why.contains("which it will have in")));
+    waits
+}
+
 /// `SEAM_DAYS=1825 SEAM_RANGES=1000` is the whole promise. Ranges share only the queue of merges.
 #[test]
 fn merges_keep_few_segments_for_years() {
@@ -58,7 +70,7 @@ fn merges_keep_few_segments_for_years() {
         cluster.run_hour();
         most = most.max(cluster.meta.segment_count());
         if cluster.hours.is_multiple_of(24) {
-            assert_eq!(cluster.waits(), [""; 0], "in hour {}", cluster.hours);
+            assert_eq!(unexpected(&cluster), [""; 0], "in hour {}", cluster.hours);
         }
     }
     let mut written_hours = 0;
