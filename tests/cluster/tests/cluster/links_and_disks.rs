@@ -4,16 +4,22 @@
 
 use crate::faults::{assert_recovered, verify};
 use crate::rig::{Cluster, NETWORKS, array, assert_contains, short_or_full, until};
-use seam_lab::Direction;
+use seam_lab::{Direction, program_dir};
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 const BREAKABLE: &str = "--netns --disks";
 
 /// Returns the flags of a load that fills a journal file, or a nearly full disk, during a test.
-/// Unoptimized programs get half of it, because their readers must keep up on two slow cores.
+/// Unoptimized programs get a light one: they need two slow cores for 200 records a second, and a
+/// lagging reader gets only what the appends leave.
 fn heavy_load() -> String {
-    format!("--rate {} --record-bytes 16KiB", short_or_full(200, 400))
+    let rate = if program_dir().expect("a folder").ends_with("debug") {
+        50
+    } else {
+        short_or_full(200, 400)
+    };
+    format!("--rate {rate} --record-bytes 16KiB")
 }
 
 #[test]
