@@ -165,7 +165,8 @@ def only_lost_a_rebalance(log):
     A coordinator stores a generation with its assignments, as Kafka's does. If it dies before that,
     its successor refuses the members' syncs. If it dies at a connection's first request, franz-go
     suspects a missing login. The members join again, but the test ends at any error."""
-    causes = "ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|broker closed the connection immediately"
+    closed = "broker closed (?:the|a new) connection immediately"
+    causes = f"ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|{closed}"
     lost = rf"poll got .* unable to join group session: (?:{causes})"
     others = rf"(?:sendErr \S+|txn_test.go:\d+:) (?!{lost}|FAILED TESTING)"
     ended = len(re.findall(rf"helpers_test.go:\d+: {lost}", log))
@@ -173,6 +174,7 @@ def only_lost_a_rebalance(log):
 
 
 @pytest.mark.parametrize("cause", ["ILLEGAL_GENERATION", "UNKNOWN_MEMBER_ID",
+                                   "broker closed a new connection immediately",
                                    "broker closed the connection immediately after a request"])
 def test_only_a_lost_rebalance_starts_the_test_of_franz_go_again(cause):
     error = f"poll got unexpected errs: [{{ 0 unable to join group session: {cause}}}]"
