@@ -49,6 +49,8 @@ need_python() {
     local folder
     folder=$("$root/tests/system/support/install" python) || exit
     export PATH=$folder/venv/bin:$PATH PYTHONPYCACHEPREFIX=$target/pycache
+    # Without a cache of bytecode, each start of a Python client compiles its library for a second.
+    unset PYTHONDONTWRITEBYTECODE
 }
 
 # need_unpacked COMMAND PACKAGE: unpacks the Debian package if the command is missing. Installing it
