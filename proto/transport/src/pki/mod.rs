@@ -138,9 +138,10 @@ impl Authority {
     }
 }
 
+/// Returns a P-256 key. With rcgen's default, P-384, a handshake takes several times the CPU time.
 #[cfg(not(feature = "sim-full"))]
 fn new_key() -> Result<KeyPair, rcgen::Error> {
-    KeyPair::generate()
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
 /// Returns the simulator's next key, which is the same in every run and no secret. It is an Ed25519
@@ -339,6 +340,15 @@ mod tests {
                 (&*holder.name, holder.has_name(host)),
                 ("router-2", is_named)
             );
+        }
+    }
+
+    #[test]
+    fn the_keys_of_an_authority_and_its_certificates_are_p256() {
+        let (ca, own) = Authority::generate("test").unwrap();
+        for issued in [own, ca.issue("segd-1", Role::Segd, None).unwrap()] {
+            let key = KeyPair::from_pem(&issued.key).unwrap();
+            assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
         }
     }
 
