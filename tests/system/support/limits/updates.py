@@ -83,7 +83,8 @@ def until_disks_are_free():
 
 
 def compactions(cluster):
-    return total(cluster.processes("metad"), "seam_metad_compactions_total")
+    # A benchmark may measure 0.3.0, which has only the second name.
+    return total(cluster.processes("metad"), "seam_metad_(?:compactions|compaction_passes)_total")
 
 
 def wiped_files(cluster):
