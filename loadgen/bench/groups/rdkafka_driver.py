@@ -83,7 +83,9 @@ def transact(topic, ranges, count):
 
 
 def pace(topic, ranges, per_s):
-    producer = Producer(SERVERS | {"linger.ms": 0})
+    # Kafka serves a connection's requests one by one, so it falls behind if each waits for the
+    # followers. Readers get a record only after its replication in either case.
+    producer = Producer(SERVERS | {"linger.ms": 0, "acks": 1})
     began = time.monotonic()
     for n in itertools.count():
         time.sleep(max(0, began + n / int(ranges) / float(per_s) - time.monotonic()))
