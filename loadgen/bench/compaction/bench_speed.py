@@ -50,7 +50,7 @@ def seamlog(mib):
         yield Figure("Seamlog: until three copies are compacted", took_s, "s", better=LOWER)
         writer.check_kept()
         began = time.monotonic()
-        updates.until_disks_are_free()
+        updates.until_disks_are_free(timeout_s=3600)
         yield Figure("Seamlog: then until the disks are free", time.monotonic() - began, "s")
         size = updates.segment_bytes()
         yield Figure("Seamlog: a copy's size / the live values", size / LIVE_BYTES, better=LOWER)

@@ -4,6 +4,7 @@ import os
 import random
 import shlex
 import time
+from glob import glob
 
 from confluent_kafka import Producer
 
@@ -78,8 +79,11 @@ def compact(cluster):
     return time.monotonic() - began
 
 
-def until_disks_are_free():
-    until("the disks to hold about the live data", lambda: segment_bytes() < 1.5 * LIVE_BYTES)
+def until_disks_are_free(timeout_s=120):
+    def are_free():
+        return segment_bytes() < 1.5 * LIVE_BYTES and not glob(".seam/data/*/segments/*.trash")
+
+    until("the disks to hold about the live data", are_free, timeout_s)
 
 
 def compactions(cluster):
