@@ -54,7 +54,7 @@ pub struct Heartbeat {
 pub enum Input {
     /// This member is now the leader, and has applied every command of earlier terms.
     BecameLeader,
-    /// This member is no longer the leader. All waiting callers get `NotLeader`.
+    /// This member is no longer the leader. All waiting callers get an answer.
     LostLeadership,
     /// The planner's timer expired.
     Tick,
@@ -110,7 +110,8 @@ pub enum Input {
 /// The planner's answer to a caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// This member is not the leader. The caller must ask another member.
+    /// This member is not the leader. The caller must ask another member. An admin's change has
+    /// had no effect.
     NotLeader,
     /// If `known` is false, the node must register (again).
     Heartbeat { known: bool },

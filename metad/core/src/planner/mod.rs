@@ -247,7 +247,7 @@ impl Planner {
         }
     }
 
-    /// Answers all waiting callers with `NotLeader` and forgets what this term has learned.
+    /// Answers all waiting callers, and forgets what this term has learned.
     fn stop_leading(&mut self) {
         self.out.end_term();
         *self = Planner {

@@ -7,7 +7,7 @@ use seamlog_wire::admin::AdminChange;
 use seamlog_wire::meta::{BeginRight, NodeState, RollReason};
 use seamlog_wire::report::{GateStats, Report};
 use seamlog_wire::topic::{Placement, TopicConfig};
-use seamlog_wire::{Machine, SegmentId};
+use seamlog_wire::{Certainty, Machine, SegmentId};
 use std::assert_matches;
 
 fn roll_topic(range_index: Option<u32>) -> AdminChange {
@@ -251,15 +251,29 @@ fn callers_are_answered_when_leadership_is_lost_or_the_log_is_silent() {
     rig.advance_silently(5100);
     assert_matches!(rig.answer(admin), Answer::Failed(e) if e.retryable);
     assert!(!rig.done(mark));
-    let roll = rig.admin(roll_topic(None));
+    let mut rig = Rig::with_topic(5);
+    let mark = rig.soft_mark(1, 1);
     rig.lose_leadership();
-    assert_eq!(rig.answer(roll), Answer::NotLeader);
+    assert_eq!(rig.answer(mark), Answer::NotLeader);
     let late = rig.admin(AdminChange::DeleteTopic {
         name: "t".into(),
         id: None,
     });
     assert_eq!(rig.answer(late), Answer::NotLeader);
     assert_eq!(rig.planner.next_deadline(), None);
+}
+
+/// Regression: the caller got `NotLeader`, so it took `AlreadyExists` at its retry as definite.
+#[test]
+fn a_change_in_flight_is_indeterminate_when_leadership_is_lost() {
+    let create = AdminChange::create_topic("new", config_with(|_| {}));
+    for change in [create, roll_topic(None)] {
+        let mut rig = Rig::with_topic(5);
+        let call = rig.admin(change);
+        rig.lose_leadership();
+        let answer = rig.answer(call);
+        assert_matches!(answer, Answer::Failed(e) if e.certainty == Certainty::Indeterminate);
+    }
 }
 
 #[test]

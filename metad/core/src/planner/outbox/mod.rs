@@ -67,8 +67,8 @@ impl Outbox {
         effects.append(&mut self.effects);
     }
 
-    /// Answers all waiting callers with `NotLeader` and forgets the schedule. Keeps the token
-    /// counter, so that an outcome of this term matches no later proposal.
+    /// Answers all waiting callers and forgets the schedule. Keeps the token counter, so that an
+    /// outcome of this term matches no later proposal.
     pub fn end_term(&mut self) {
         self.cancel_proposals();
         self.roll_calls.clear();

@@ -239,12 +239,17 @@ impl Outbox {
         Some(proposal.command)
     }
 
-    /// Removes all proposals and answers their waiters with `NotLeader`.
+    /// Removes all proposals, which the next leader may still commit. `NotLeader` would tell a
+    /// caller that nothing has happened, so only nodes get it, which may repeat any report.
     pub(super) fn cancel_proposals(&mut self) {
         self.proposals.by_subject.clear();
         let proposals = std::mem::take(&mut self.proposals.by_token);
+        let why = "the leader has changed: the change may or may not have been made";
         for waiter in proposals.into_values().flat_map(|p| p.waiters) {
-            self.answer_once(waiter, Answer::NotLeader);
+            match waiter {
+                Waiter::Report(id) => self.reply(id, Answer::NotLeader),
+                _ => self.fail(waiter, WireError::unknown(ErrorCode::Unavailable, why)),
+            }
         }
     }
 
