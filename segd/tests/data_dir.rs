@@ -231,6 +231,20 @@ fn a_running_node_takes_a_replaced_folder_for_a_failed_disk() {
     }
 }
 
+/// Regression: the node stored its `identity` there, and its next start missed the journal.
+#[tokio::test]
+async fn a_running_node_leaves_an_empty_mount_point_empty() {
+    let folder = Folder::used();
+    let dir = folder.open(1, BadJournal::Refuse).unwrap();
+    let aside = tempfile::tempdir().unwrap();
+    fs::rename(folder.dir.path(), aside.path()).unwrap();
+    fs::create_dir(folder.dir.path()).unwrap();
+    let update = dir.identity.update(|it| it.journal_given_up = true);
+    assert!(update.await.is_err());
+    assert_eq!(fs::read_dir(folder.dir.path()).unwrap().count(), 0);
+    dir.store.shutdown(&Default::default());
+}
+
 #[test]
 fn a_journal_from_an_earlier_run_is_not_vouched_for() {
     let folder = Folder::used();

@@ -16,7 +16,7 @@ pub enum JournalError {
     TooLarge { bytes: usize, limit: usize },
     /// A write or sync failed, now or earlier. The next open may or may not find the entry. The
     /// journal never retries: check the disk before opening it again.
-    #[error("journal failed permanently: {reason}; check the disk, and restart the service")]
+    #[error("journal failed permanently: {reason}; check the disk")]
     Failed { reason: Arc<str> },
     /// The journal was shut down before the append. Nothing was written.
     #[error("journal is shut down; open it again to append")]

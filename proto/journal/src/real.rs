@@ -50,13 +50,23 @@ impl RealDisk {
         Ok(RealDisk { path, dir })
     }
 
-    fn open_file(&self, name: &str, create_new: bool) -> io::Result<Arc<dyn DiskFile>> {
-        let mut options = File::options();
-        options.read(true).write(true).create_new(create_new);
-        let file = options.open(self.path.join(name))?;
-        let direct = OnceLock::new();
-        Ok(Arc::new(RealFile { file, direct }))
+    /// Returns the path of `name`, unless another directory has taken this one's place. That may be
+    /// an empty mount point, which must stay empty.
+    fn path_to_change(&self, name: &str) -> io::Result<PathBuf> {
+        if self.is_in_place()? {
+            return Ok(self.path.join(name));
+        }
+        let why = format!("{} was deleted, moved or replaced", self.path.display());
+        Err(io::Error::new(io::ErrorKind::NotFound, why))
     }
+}
+
+fn open_file(path: &Path, create_new: bool) -> io::Result<Arc<dyn DiskFile>> {
+    let mut options = File::options();
+    options.read(true).write(true).create_new(create_new);
+    let file = options.open(path)?;
+    let direct = OnceLock::new();
+    Ok(Arc::new(RealFile { file, direct }))
 }
 
 /// Creates `path` and its missing parents from the top. Syncs each name before creating anything
@@ -92,11 +102,11 @@ impl Disk for RealDisk {
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        self.open_file(name, true)
+        open_file(&self.path_to_change(name)?, true)
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        self.open_file(name, false)
+        open_file(&self.path.join(name), false)
     }
 
     fn stamp(&self, name: &str) -> io::Result<FileStamp> {
@@ -104,11 +114,11 @@ impl Disk for RealDisk {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        std::fs::remove_file(self.path.join(name))
+        std::fs::remove_file(self.path_to_change(name)?)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        std::fs::rename(self.path.join(from), self.path.join(to))
+        std::fs::rename(self.path_to_change(from)?, self.path.join(to))
     }
 
     fn sync_dir(&self) -> io::Result<()> {
