@@ -44,7 +44,7 @@ impl Storage {
         let own = topics.filter(|it| it.owner.as_deref() == Some(owner) && !is_internal(&it.name));
         let ranges = own.flat_map(|it| &it.ranges);
         let bytes = ranges.fold(0, |sum, id| self.bytes_of(meta, *id).saturating_add(sum));
-        if !(StorageUse { bytes, limit }).is_full() {
+        if bytes < limit {
             return Ok(());
         }
         let detail = format!(
@@ -88,13 +88,15 @@ impl Storage {
             let Some((owner, limit)) = owner.zip(limit) else {
                 continue;
             };
-            let mut bytes = self.uses.get(owner).map_or(0, |it| it.bytes);
+            let mut bytes = 0u64;
             for range in &topic.ranges {
                 let head = meta.ranges[range].head;
                 (self.heads).extend(head.and_then(|id| Some((id, *known.get(&id)?))));
                 bytes = bytes.saturating_add(self.bytes_of(meta, *range));
             }
-            self.uses.insert(owner.clone(), StorageUse { bytes, limit });
+            let used = self.uses.entry(owner.clone()).or_default();
+            used.limit = limit;
+            used.add(&topic.name, bytes);
             limited.push((id, owner));
         }
         limited.retain(|(_, owner)| self.uses[*owner].is_full());

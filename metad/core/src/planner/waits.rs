@@ -93,9 +93,11 @@ impl Planner {
             let why = format!(
                 "{user} stores {} and may store {}, so its topics take no appends: only whole \
                  segments free space, so delete its records up to a segment's end (see `seam \
-                 topic describe TOPIC`), or run `seam quota set '{user}' --stored-bytes SIZE`",
+                 topic describe {}`, its largest), or run `seam quota set '{user}' --stored-bytes \
+                 SIZE`",
                 bytes_rough(used.bytes),
-                bytes_rough(used.limit)
+                bytes_rough(used.limit),
+                used.largest_topic
             );
             waits.push(passing(StorageQuotaFull, Vec::new(), why));
         }

@@ -144,4 +144,8 @@ fn a_head_counts_once_against_the_stored_bytes_of_its_creator() {
     let second = create(&mut rig, "User:a", "second", 1);
     rig.settle();
     assert_matches!(rig.answer(second), Answer::Topic(_));
+    rig.advance(2_000);
+    let used = &rig.planner.storage().uses()["User:a"];
+    let largest = (&*used.largest_topic, used.largest_topic_bytes);
+    assert_eq!(largest, ("first", SEGMENT_BYTES));
 }

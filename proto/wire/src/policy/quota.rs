@@ -22,16 +22,28 @@ pub struct Quota {
 }
 
 /// What a principal stores, beside its [`Quota::stored_bytes`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorageUse {
     pub bytes: u64,
     pub limit: u64,
+    /// The name of its topic with the most bytes.
+    pub largest_topic: String,
+    pub largest_topic_bytes: u64,
 }
 
 impl StorageUse {
     /// Returns whether the principal's topics refuse appends.
-    pub fn is_full(self) -> bool {
+    pub fn is_full(&self) -> bool {
         self.bytes >= self.limit
+    }
+
+    /// Counts the `bytes` of one of the principal's topics.
+    pub fn add(&mut self, topic: &str, bytes: u64) {
+        self.bytes = self.bytes.saturating_add(bytes);
+        if bytes >= self.largest_topic_bytes {
+            topic.clone_into(&mut self.largest_topic);
+            self.largest_topic_bytes = bytes;
+        }
     }
 }
 

@@ -142,7 +142,8 @@ async fn over_its_stored_bytes_a_tenant_can_do_all_but_append() {
     until("the refusal", || {
         String::from_utf8_lossy(&append("late\n").stderr).contains("quota of stored bytes")
     });
-    assert!(cluster.seam("quota usage").contains("refused"));
+    let usage = cluster.seam("quota usage");
+    assert!(usage.contains("refused") && usage.contains(" shop ("));
     let escape = cluster.run(&shop("topic create shop-more"), "");
     assert!(String::from_utf8_lossy(&escape.stderr).contains("quota of stored bytes"));
     // Regression: a new leader lifted the refusal until it knew the head's size.

@@ -18,7 +18,7 @@ pub enum QuotaCommand {
 Examples:
   seam quota list")]
     List,
-    /// Show how much each principal stores that has a limit of stored bytes.
+    /// Show how much each principal stores that has a limit of stored bytes, and its largest topic.
     #[command(after_help = "\
 Examples:
   seam quota usage")]
@@ -168,9 +168,11 @@ fn print(quotas: &[(String, Quota)], out: &mut Out) -> Result<()> {
 
 fn print_usage(uses: &[(String, StorageUse)], out: &mut Out) -> Result<()> {
     if out.is_json() {
-        let all = uses
-            .iter()
-            .map(|(name, it)| json!({ "principal": name, "bytes": it.bytes, "limit": it.limit }));
+        let all = uses.iter().map(|(name, it)| {
+            let mut row = json!(it);
+            row["principal"] = json!(name);
+            row
+        });
         return out.json(&Vec::from_iter(all));
     }
     if uses.is_empty() {
@@ -179,7 +181,10 @@ fn print_usage(uses: &[(String, StorageUse)], out: &mut Out) -> Result<()> {
     let rows = uses.iter().map(|(principal, it)| {
         let appends = if it.is_full() { "refused" } else { "taken" };
         let [bytes, limit] = [it.bytes, it.limit].map(units::bytes_rough);
-        [printable(principal), bytes, limit, appends.to_owned()]
+        let size = units::bytes_rough(it.largest_topic_bytes);
+        let largest = format!("{} ({size})", printable(&it.largest_topic));
+        [printable(principal), bytes, limit, appends.into(), largest]
     });
-    out.table(&["PRINCIPAL", "STORED", "LIMIT", "APPENDS"], rows)
+    let header = ["PRINCIPAL", "STORED", "LIMIT", "APPENDS", "LARGEST TOPIC"];
+    out.table(&header, rows)
 }
