@@ -50,8 +50,8 @@ impl RealDisk {
         Ok(RealDisk { path, dir })
     }
 
-    /// Returns the path of `name`, unless another directory has taken this one's place. That may be
-    /// an empty mount point, which must stay empty.
+    /// Returns the path of `name`. Fails if somebody has deleted, moved or replaced the directory,
+    /// so that a service writes nothing into the mount point of a volume that is gone.
     fn path_to_change(&self, name: &str) -> io::Result<PathBuf> {
         if self.is_in_place()? {
             return Ok(self.path.join(name));

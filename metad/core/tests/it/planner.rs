@@ -263,7 +263,7 @@ fn callers_are_answered_when_leadership_is_lost_or_the_log_is_silent() {
     assert_eq!(rig.planner.next_deadline(), None);
 }
 
-/// Regression: the caller got `NotLeader`, so it took `AlreadyExists` at its retry as definite.
+/// Regression: the client retried after `NotLeader`, and reported that its own new topic existed.
 #[test]
 fn a_change_in_flight_is_indeterminate_when_leadership_is_lost() {
     let create = AdminChange::create_topic("new", config_with(|_| {}));

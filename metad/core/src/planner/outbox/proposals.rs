@@ -239,8 +239,8 @@ impl Outbox {
         Some(proposal.command)
     }
 
-    /// Removes all proposals, which the next leader may still commit. `NotLeader` would tell a
-    /// caller that nothing has happened, so only nodes get it, which may repeat any report.
+    /// Removes all proposals. The next leader may still commit them, so a request fails as
+    /// indeterminate. A node's report gets `NotLeader`, because the node can safely repeat it.
     pub(super) fn cancel_proposals(&mut self) {
         self.proposals.by_subject.clear();
         let proposals = std::mem::take(&mut self.proposals.by_token);
